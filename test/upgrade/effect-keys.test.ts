@@ -20,7 +20,7 @@ async function upgrade(before: string, after: string) {
   await old.kill("SIGKILL");
   const current = start(meshes, "current", "cashier", "new", after);
   onTestFinished(async () => current[Symbol.asyncDispose]());
-  return { old, current };
+  return { mesh, old, current };
 }
 
 /** The lines of one kind of work, up to the one that says how it has ended. */
@@ -49,4 +49,40 @@ describe.skipIf(!hasRelease)("work that 0.5.0 has left open in the string form",
       ]);
     }
   });
+
+  test.for([
+    ["one input", "keys", "one input", "charge"],
+    ["steps", "key for abe", "steps", "step"],
+    ["steps", "key for bob", "key for bob and cy", "step"],
+  ] as const)(
+    "is a dead letter from %s to %s, and a retry with %s repeats no record",
+    { timeout: 90_000 },
+    async ([before, after, mend, doubtful]) => {
+      const { mesh, old, current } = await upgrade(before, after);
+      // Nothing says that the interrupted step was bob's, so he is a new effect under his key.
+      const begun = after === "key for bob" ? ["bob"] : [];
+      for (const kind of KINDS) {
+        expect(await linesOf(current, kind)).toEqual([
+          ...begun.map((who) => expect.stringMatching(`began ${who} .*charge@`)),
+          expect.stringMatching(`ended .*"${doubtful}"`),
+        ]);
+      }
+      const letters = () => mesh.tasks.deadLetters.list({ agent: "cashier" });
+      const letter = { reason: "DOUBTFUL_EFFECT", attempts: 1 };
+      await expect.poll(letters).toMatchObject([letter, letter]);
+      await current.kill("SIGTERM");
+
+      await using mended = start(meshes, "current", "cashier", "new", mend);
+      await mended.waitForLine("ready", 60_000);
+      for (const { id } of await letters()) await mesh.tasks.deadLetters.retry(id);
+      await remoteGraph(mesh, "billing").invoke(null, { thread: "t" });
+      for (const kind of KINDS) {
+        expect(await linesOf(mended, kind)).toEqual([
+          ...(begun.length > 0 ? [] : [await old.waitForLine(`${kind} began bob`)]),
+          expect.stringContaining("began cy"),
+          `${kind} ended ask by old, ada by old, abe by old, bob by new, cy by new`,
+        ]);
+      }
+    },
+  );
 });

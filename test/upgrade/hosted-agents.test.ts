@@ -93,9 +93,9 @@ async function leaveOpen(build: Build, plans: string[], stalling: string[]) {
     );
     return steps(request, [calls], results.join().replaceAll(/["\\]/g, ""));
   });
+  const mesh = await meshes.join();
   await using host = start(meshes, build, "team-host", server.url);
   await host.waitForLine("ready", 120_000);
-  const mesh = await meshes.join();
   const Team = agent("team", { capabilities: { run } });
   const tasks = await Promise.all(plans.map((plan) => mesh.submit(Team, "run", plan)));
   await expect.poll(() => stalls.size, { timeout: 60_000 }).toBe(0);
@@ -127,19 +127,16 @@ test.skipIf(!hasRelease).each<[Build, Build]>([[NINTH_RELEASE, "current"]])(
 );
 
 test.skipIf(!hasRelease)(
-  "parallel agents that 0.9.0 has begun are parked until a host of 0.9.0 finishes them",
+  "parallel agents that 0.9.0 has begun are a dead letter, and repeat nothing",
   async () => {
     const jobs = ["east", "west"];
     const { server, tasks } = await leaveOpen(NINTH_RELEASE, ["parallel east west"], jobs);
     await using today = start(meshes, "current", "team-host", server.url);
-    const status = async () => JSON.stringify(await tasks[0]!.status());
-    await expect.poll(status, { timeout: 90_000, interval: 300 }).toContain("host of 0.9.0");
-    expect(server.count).toBe(2 * 2);
-
-    await using old = start(meshes, NINTH_RELEASE, "team-host", server.url);
-    expect(await tasks[0]!.result({ timeout: "2m" })).toBe("rugs,beds");
-    for (const host of [today, old]) process.kill(host.pid, "SIGKILL");
-    expect([await doneBy(today), await doneBy(old), server.count]).toEqual([[], [], 2 * 3]);
+    await expect(tasks[0]!.result({ timeout: "2m" })).rejects.toMatchObject({
+      code: "DOUBTFUL_EFFECT",
+    });
+    process.kill(today.pid, "SIGKILL");
+    expect([await doneBy(today), server.count]).toEqual([[], 2 * 2]);
   },
   400_000,
 );

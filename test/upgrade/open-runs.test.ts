@@ -126,45 +126,41 @@ async function desk(cases: readonly Case[]) {
     }
   }
 
-  return { runs, open, finish, answer, stateOf, callsOf, given };
+  return { runs, open, finish, answer, stateOf, callsOf };
 }
 
 test.skipIf(!hasRelease)(
-  `open runs of 0.9.0 continue, also under new keys, or are parked (seed ${SEED})`,
+  `open runs of 0.9.0 continue, also under new keys, or fail without undoing (seed ${SEED})`,
   async () => {
     const withKeys = TAKE_KEYS.map((one) => ({ ...one, addsKeys: true }));
     const continued = [...TAKE_KEYS, ...withKeys, ...OTHERS];
     const parallel: Case = { shape: "parallel name", result: items };
-    const canceled: Case = { ...parallel, addsKeys: true };
     const asksTwice: Case = { shape: "one question in parallel", result: numbers };
     const backsOff: Case = { shape: "back-off", result: null };
-    const all = [...continued, parallel, canceled, asksTwice, backsOff];
-    const { runs, open, finish, answer, stateOf, callsOf, given } = await desk(all);
+    const all = [...continued, parallel, asksTwice, backsOff];
+    const { runs, open, finish, answer, stateOf, callsOf } = await desk(all);
     const old = await host(NINTH_RELEASE, "begins");
     await Promise.all(all.map(open));
     await old.kill("SIGKILL");
 
-    const current = await host("current", "continues");
+    await host("current", "continues");
     await Promise.all(continued.map(finish));
-    const before = await stateOf(parallel);
-    const refusal = { code: "GRAPH_CHANGED", message: expect.stringContaining("is parked") };
-    await expect(answer(parallel)).rejects.toMatchObject(refusal);
-    given.delete(parallel);
-    expect(await stateOf(parallel)).toEqual(before);
-    // That this node repeats its question shows only when it runs, after the answer is stored.
-    await expect(answer(asksTwice)).rejects.toMatchObject(refusal);
-    expect(await runs.cancel(threadOf(canceled))).toBe(true);
-    expect(callsOf(canceled).map(({ what }) => what)).toContain("release");
-    const [check] = await runs.checkRuns();
-    expect(Object.fromEntries(check!.runs.map((one) => [one.thread, one.problems]))).toEqual({
-      [threadOf(parallel)]: [expect.stringContaining('calls of "charge"')],
-      [threadOf(backsOff)]: [expect.stringContaining('calls of "sleep"')],
-      [threadOf(asksTwice)]: [expect.stringContaining('calls of "question"')],
-    });
-    await current.kill("SIGTERM");
-
-    await host(NINTH_RELEASE, "continues");
-    await Promise.all([parallel, asksTwice, backsOff].map(finish));
+    const doubts = new Map([
+      [parallel, "charge"],
+      [asksTwice, "question"],
+      [backsOff, "sleep"],
+    ]);
+    for (const [one, effect] of doubts) {
+      const before = callsOf(one);
+      const doubt = { code: "DOUBTFUL_EFFECT", details: { effect } };
+      const step = () =>
+        answer(one)
+          .catch(() => undefined)
+          .then(() => stateOf(one));
+      await expect.poll(step, patient).toMatchObject({ status: "failed", error: doubt });
+      await expect(runs.invoke(null, { thread: threadOf(one) })).rejects.toMatchObject(doubt);
+      expect(callsOf(one)).toEqual(before); // no compensation has released anything
+    }
   },
   180_000,
 );

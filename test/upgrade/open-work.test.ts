@@ -11,7 +11,7 @@ import { startSecured } from "../support/secured.ts";
 import { Bank } from "./bank.ts";
 import { start, type Build } from "./processes.ts";
 import { Book, Collector, Debtor, Groups, Job, Jobs, Notices } from "./programs/collecting.ts";
-import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
+import { NINTH_RELEASE, TENTH_RELEASE, hasRelease } from "./released-build.ts";
 
 const SEED = Number(process.env["PLEXUS_SIM_SEED"] ?? 1);
 const SOON = { timeout: 60_000 };
@@ -19,7 +19,6 @@ const meshes = useMeshes();
 
 const SEND = {
   task: (mesh, job) => mesh.submit(Collector, "task", job),
-  tenant: (mesh, job) => mesh.submit(Collector, "task", job, { tenant: job.shape }),
   listener: (mesh, job) => mesh.publish(Jobs, job),
   group: (mesh, job) => mesh.publish(Groups, job),
   command: (mesh, job) => mesh.get(Debtor, job.key).collect.send(job),
@@ -102,21 +101,28 @@ async function expectEnded(bank: Bank, cases: readonly Case[], by: string): Prom
   }
 }
 
-/** What the check "parked work" of today's `plexus doctor` says. */
-async function doctor({ broker, name, creds }: Place): Promise<string[]> {
-  const access = ["--server", broker.url, "--mesh", name, ...(creds ? ["--creds", creds] : [])];
-  const { code, stdout } = await plexus(["doctor", "--json", ...access]);
-  expect(code).toBe(0);
-  const { checks } = JSON.parse(stdout) as { checks: Record<string, string>[] };
-  return checks
-    .filter(({ check }) => check === "parked work")
-    .map(({ status, detail, remedy = "" }) => `${status}: ${detail} ${remedy}`.trim())
-    .toSorted();
+const DOUBT = { reason: "DOUBTFUL_EFFECT", message: expect.stringContaining('"charge"') };
+const ORDERED: Kind[] = ["listener", "group", "command", "subscription", "follower"];
+
+/** Sends a job behind each case of an ordered kind, and expects that none of them overtakes it. */
+async function expectHeld(mesh: Mesh, bank: Bank, cases: Case[]): Promise<Case[]> {
+  const ordered = cases.filter(({ kind }) => ORDERED.includes(kind));
+  const behind = ordered.map((one) => next(one, one.key));
+  const beside = ordered
+    .filter(({ kind }) => kind !== "subscription" && kind !== "follower")
+    .map((one) => next(one, "another key"));
+  for (const { kind, stop: _, ...job } of [...behind, ...beside]) await SEND[kind](mesh, job);
+  await expect
+    .poll(() => mesh.tasks.deadLetters.list(), SOON)
+    .toMatchObject(cases.map(() => DOUBT));
+  await expect.poll(() => beside.filter(({ id }) => !bank.of(id, "end")[0]), SOON).toEqual([]);
+  await expectUnstarted(bank, behind);
+  return behind;
 }
 
-function warning(work: string, end = ""): unknown {
-  const pattern = `^warn: ${work} is parked .* "charge" .* 0\\.9\\.0.*${end}`;
-  return expect.stringMatching(new RegExp(pattern));
+async function expectUnstarted(bank: Bank, jobs: readonly Case[]): Promise<void> {
+  await sleep(5_000); // each host has read its dead letters again, at least twice
+  expect(jobs.flatMap(({ id }) => bank.of(id, "start"))).toEqual([]);
 }
 
 describe.skipIf(!hasRelease)(`open work (seed ${SEED})`, { timeout: 180_000 }, () => {
@@ -139,125 +145,83 @@ describe.skipIf(!hasRelease)(`open work (seed ${SEED})`, { timeout: 180_000 }, (
       caseOf("run", "repeated", ["second"], random),
     ];
     await leaveOpen(meshes, await meshes.join(), bank, NINTH_RELEASE, cases);
-    expect(await doctor(meshes)).toEqual(["ok: none"]);
     await startHost(meshes, bank, "current", "second");
     await expectEnded(bank, cases, "second");
   });
 
-  test("of today's code continues on 0.9.0, and repeats no recorded effect", async () => {
+  test("that 0.10.0 has parked is a dead letter that holds its key until it is discarded", async () => {
     using bank = await Bank.start();
-    const cases = [
-      ...inTasksAndListeners(["once", "input", "nested"], []),
-      ...inTasksAndListeners(["repeated", "parallel", "nested"], ["first", "second"]),
-      caseOf("command", "input", [], random),
-      caseOf("subscription", "nested", [], random),
-    ];
-    await leaveOpen(meshes, await meshes.join(), bank, "current", cases);
-    expect(await doctor(meshes)).toEqual(["ok: none"]);
-    await startHost(meshes, bank, NINTH_RELEASE, "second");
-    await expectEnded(bank, cases, "second");
-  });
-
-  test("that is ambiguous is listed, holds its key, and waits for a host of 0.9.0", async () => {
-    using bank = await Bank.start();
-    const mesh = await meshes.join();
-    const kinds: Kind[] = ["group", "command", "subscription", "follower", "run"];
-    const cases = [
-      ...inTasksAndListeners(["parallel", "caught"], ["second"]),
-      ...kinds.map((kind) => caseOf(kind, "parallel", ["second"], random)),
-    ];
+    const mesh = await meshes.join({ absent: () => undefined }); // so it migrates nothing
+    const cases = [...ORDERED, "task" as const].map((kind) => caseOf(kind, "parallel", [], random));
     // Its one record of "charge" follows a failure, which matters only once the name is repeated.
     const late = caseOf("task", "late", [], random);
     await leaveOpen(meshes, mesh, bank, NINTH_RELEASE, [...cases, late]);
-    const task = warning("Task \\w+ of collector.task", "plexus task cancel");
-    const listener = warning("Task \\w+ of collector.listener", "plexus task cancel");
-    const before = await doctor(meshes);
-    const listed = [
-      warning("Event \\w+ of _follower-book-audit-\\w+"),
-      warning("Event \\w+ of subscription remind to notices", "topic remove notices remind"),
-      warning('Node collect in thread "run-parallel-second" of graph dunning', "workflow cancel"),
-      warning("Stored command \\w+ of entity debtor"),
-      warning("Task \\w+ of collector.group"),
-      listener,
-      listener,
-      task,
-      task,
-    ];
-    expect(before).toEqual(expect.arrayContaining(listed));
-    expect(before).toHaveLength(listed.length);
+    const parking = await startHost(meshes, bank, TENTH_RELEASE, "parking");
+    const waiting = async () =>
+      (await mesh.tasks.list({ agent: "collector" })).map((one) => one.state);
+    await expect.poll(waiting, SOON).toEqual(upTo(4).map(() => "submitted"));
+    await expect.poll(() => bank.of(late.id, "start"), SOON).toHaveLength(2);
+    await parking.kill("SIGTERM");
 
     const second = await startHost(meshes, bank, "current", "second");
-    const ordered = cases.filter(({ kind }) => kind !== "task" && kind !== "run");
-    const behind = ordered.map((one) => next(one, one.key));
-    const beside = ordered
-      .filter(({ kind }) => kind !== "subscription" && kind !== "follower")
-      .map((one) => next(one, "another key"));
-    for (const { kind, stop: _, ...job } of [...behind, ...beside]) await SEND[kind](mesh, job);
-    await expectEnded(bank, beside, "second");
-    await expect.poll(() => doctor(meshes), SOON).toHaveLength(listed.length + 1);
-    await sleep(4_000); // each has been looked at again, at least once
-    const started = bank.requests.filter(({ by, step }) => by === "second" && step === "start");
-    expect(started.map(({ job }) => job).toSorted()).toEqual(
-      [late, ...beside].map(({ id }) => id).toSorted(),
-    );
-    expect(await doctor(meshes)).toEqual(expect.arrayContaining(before));
-    expect(await mesh.tasks.deadLetters.list()).toEqual([]);
-    const waiting = (await mesh.tasks.list({ capability: "task" })).map((one) => one.attempt);
-    expect(waiting).toEqual([1, 1, 1]);
+    const behind = await expectHeld(mesh, bank, [...cases, late]);
+    await second.kill("SIGKILL");
+    await startHost(meshes, bank, "current", "third");
+    const letters = () => mesh.tasks.deadLetters.list();
+    const retriedAt = Date.now();
+    for (const { id } of await letters()) await mesh.tasks.deadLetters.retry(id);
+    const again = async () => (await letters()).filter(({ at }) => at >= retriedAt);
+    await expect.poll(again, SOON).toMatchObject([...cases, late].map(() => DOUBT));
+    await expectUnstarted(bank, behind);
 
-    await startHost(meshes, bank, NINTH_RELEASE, "third");
-    const passed = cases.filter(({ kind }) => kind !== "follower" && kind !== "run");
-    await expectEnded(bank, [...passed, late], "third");
-    await second.kill("SIGTERM");
-    await expectEnded(bank, cases, "third");
-    await expect.poll(() => behind.filter(({ id }) => !bank.of(id, "end")[0]), SOON).toEqual([]);
-    await expect.poll(() => doctor(meshes), SOON).toEqual(["ok: none"]);
+    for (const { id } of await letters()) await mesh.tasks.deadLetters.discard(id);
+    await expectEnded(bank, behind, "third");
+    expect(await letters()).toEqual([]);
+    const ids = cases.map(({ id }) => id);
+    expect(bank.requests.filter(({ job, by }) => ids.includes(job) && by !== "first")).toEqual([]);
   });
 
-  test("that is parked can be canceled, and its key then goes on", async () => {
+  test("whose repeats are renamed holds its key, and its retry with mended code goes first", async () => {
     using bank = await Bank.start();
     const mesh = await meshes.join();
-    const stuck = caseOf("listener", "parallel", [], random);
+    // With one record only, nothing shows that the name is repeated.
+    const cases = ORDERED.map((kind) => caseOf(kind, "repeated", ["renamed"], random));
+    for (const one of cases) Object.assign(one, { stop: "item 2" });
+    await leaveOpen(meshes, mesh, bank, NINTH_RELEASE, cases);
+    const renamed = await startHost(meshes, bank, "current", "renamed");
+    const behind = await expectHeld(mesh, bank, cases);
+    await renamed.kill("SIGTERM");
+    await startHost(meshes, bank, "current", "mended");
+    await expectUnstarted(bank, behind);
+    for (const { id } of await mesh.tasks.deadLetters.list())
+      await mesh.tasks.deadLetters.retry(id);
+    await expectEnded(bank, [...cases, ...behind], "mended");
+    const at = (job: Case, step: string) => bank.requests.indexOf(bank.of(job.id, step)[0]!);
+    expect(cases.filter((one, n) => at(one, "end") > at(behind[n]!, "start"))).toEqual([]);
+    expect(await mesh.tasks.deadLetters.list()).toEqual([]);
+  });
+
+  test("that no code can match fails a replay, and runs again if the operator says so", async () => {
+    using bank = await Bank.start();
+    const mesh = await meshes.join();
+    const stuck = caseOf("listener", "parallel", ["second"], random);
     await leaveOpen(meshes, mesh, bank, NINTH_RELEASE, [stuck]);
     const access = ["--server", meshes.broker.url, "--mesh", meshes.name];
     const program = join(import.meta.dirname, "programs", "collector.ts");
     const replay = ["replay", "--open", "collector", "--definition", program, ...access];
     const tried = await plexus(replay, { alone: true });
-    expect(tried).toMatchObject({ code: 1, stdout: expect.stringContaining("would be parked") });
+    expect(tried).toMatchObject({ code: 1, stdout: expect.stringContaining('repeated "charge"') });
     await startHost(meshes, bank, "current", "second");
-    const behind = next(stuck, stuck.key);
-    await mesh.publish(Jobs, Job.parse(behind));
-    await expect
-      .poll(() => mesh.topics.stuck("jobs", "collector.listener"), SOON)
-      .toMatchObject([{ reason: { message: expect.stringContaining("host of 0.9.0") } }]);
-    const [, command] = (await doctor(meshes))[0]!.split("To give it up: plexus ");
-    expect(await plexus([...command!.split(" "), ...access])).toMatchObject({ code: 0 });
-    expect(await doctor(meshes)).toEqual(["ok: none"]);
-    await expectEnded(bank, [behind], "second");
+    const behind = await expectHeld(mesh, bank, [stuck]);
+    const [{ id } = { id: "" }] = await mesh.tasks.deadLetters.list();
+    const retry = ["dlq", "retry", id, "--run", "charge", "--yes", ...access];
+    expect(await plexus(retry)).toMatchObject({ code: 0 });
+    await expectEnded(bank, behind, "second");
+    expect(bank.of(stuck.id, "open")).toHaveLength(1);
+    expect(bank.of(stuck.id, "end")).toHaveLength(1);
   });
 
-  test("that is a dead letter is listed, and its retry is parked", async () => {
-    using bank = await Bank.start();
-    const mesh = await meshes.join();
-    const first = await startHost(meshes, bank, NINTH_RELEASE, "first");
-    const job = Job.parse({ ...caseOf("task", "late", [], random), items: ["a", "b"] });
-    bank.refuses.add("close");
-    const task = await mesh.submit(Collector, "task", job, { retry: { attempts: 1 } });
-    await expect(task.result()).rejects.toThrow("The bank refuses.");
-    await first.kill("SIGKILL");
-    expect(await doctor(meshes)).toEqual([
-      warning(`A retry of dead letter ${task.id} of collector.task`, "plexus dlq discard"),
-    ]);
-    await startHost(meshes, bank, "current", "second");
-    const retry = await mesh.tasks.deadLetters.retry(task.id);
-    await expect
-      .poll(() => retry.status(), SOON)
-      .toMatchObject({ attempt: 1, waitsFor: { message: expect.stringContaining("0.9.0") } });
-    expect(await doctor(meshes)).toEqual([warning(`Task ${task.id} of collector.task`)]);
-    expect(bank.requests.filter(({ by }) => by === "second")).toEqual([]);
-  });
-
-  test("of two tenants in a secured mesh is listed for an operator, and goes to 0.9.0", async () => {
+  test("holds its key in a secured mesh too, where an operator discards it", async () => {
     using bank = await Bank.start();
     const graph = { graph: "dunning" };
     await using secured = await startSecured(
@@ -267,37 +231,22 @@ describe.skipIf(!hasRelease)(`open work (seed ${SEED})`, { timeout: 180_000 }, (
           subscribes: [Notices],
           follows: [{ source: Book, name: "audit" }],
         }),
-        role("operator", {
-          operates: ["inspect"],
-          reads: [Collector, Debtor, graph],
-          deadLetters: [Collector, Debtor, graph, Notices],
-        }),
       ],
       { log: silent },
     );
-    const as = async (name: string): Promise<Place> => {
-      return { broker: secured, name: secured.mesh, creds: await secured.issue(name, name) };
+    const host = {
+      broker: secured,
+      name: secured.mesh,
+      creds: await secured.issue("host", "host"),
     };
-    const [host, operator] = [await as("host"), await as("operator")];
-    const tenants = [
-      caseOf("tenant", "parallel", [], random),
-      caseOf("tenant", "caught", [], random),
-    ];
-    const others = (["command", "run", "subscription"] as const).map((kind) =>
-      caseOf(kind, "parallel", [], random),
-    );
-    await leaveOpen(host, secured.admin, bank, NINTH_RELEASE, [...tenants, ...others]);
-    const [task, node] = [warning("Task \\w+ of collector.task"), warning("Node collect .*")];
-    const admin = { ...host, creds: secured.authority.fileOf("admin") };
-    const listed = [warning("Event .*"), node, warning("Stored command .*"), task, task];
-    expect(await doctor(admin)).toEqual(listed);
-    const partial = expect.stringMatching(/^unknown: .*may read the tasks only of/);
-    const suspect = expect.stringMatching(/^warn: .* may be parked .* "charge"/);
-    expect(await doctor(operator)).toEqual([partial, suspect, node, suspect, suspect, suspect]);
-    expect(secured.brokers[0]!.log(1_000)).not.toMatch(/violation/i);
+    const cases = ORDERED.map((kind) => caseOf(kind, "parallel", [], random));
+    const { admin } = secured;
+    await leaveOpen(host, admin, bank, NINTH_RELEASE, cases);
     await startHost(host, bank, "current", "second");
-    await expect.poll(() => doctor(operator), SOON).toEqual([partial, ...listed]);
-    await startHost(host, bank, NINTH_RELEASE, "third");
-    await expectEnded(bank, tenants, "third");
+    const behind = await expectHeld(admin, bank, cases);
+    for (const { id } of await admin.tasks.deadLetters.list())
+      await admin.tasks.deadLetters.discard(id);
+    await expectEnded(bank, behind, "second");
+    expect(secured.brokers[0]!.log(1_000)).not.toMatch(/violation/i);
   });
 });

@@ -47,10 +47,11 @@ describe.skipIf(!hasRelease)("parallel effects of an early release", { timeout: 
     ]);
   });
 
-  test("are parked if they repeat a name", async () => {
+  test("are a dead letter if they repeat a name", async () => {
     const { task } = await upgrade(SECOND_RELEASE, "equal");
-    await expect
-      .poll(() => task.status(), { timeout: 20_000 })
-      .toMatchObject({ attempt: 1, waitsFor: { message: expect.stringContaining('"look up"') } });
+    await expect(task.result({ timeout: "60s" })).rejects.toMatchObject({
+      code: "DOUBTFUL_EFFECT",
+      details: { effect: "look up" },
+    });
   });
 });

@@ -19,6 +19,7 @@ export const SIXTH_RELEASE = "58708f283a50aca848688515dd58c50e51745556";
 export const SEVENTH_RELEASE = "5d6a26403ad2e65085a98c33809df3f53ed2ad27";
 export const EIGHTH_RELEASE = "a074be10da3383a5761a02f6c63cd2657347e059";
 export const NINTH_RELEASE = "10a5bf0f2b05fe129255a70a3dc89fd9339a467d";
+export const TENTH_RELEASE = "44d4d0462971bed91f8675cdd22c9d5b9d758a7e";
 
 const BY_NAME = {
   FIRST_RELEASE,
@@ -30,6 +31,7 @@ const BY_NAME = {
   SEVENTH_RELEASE,
   EIGHTH_RELEASE,
   NINTH_RELEASE,
+  TENTH_RELEASE,
 } as const;
 
 /** The released commits: what they stored must open, and their processes and programs must work beside today's. */

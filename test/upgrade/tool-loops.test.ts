@@ -40,7 +40,7 @@ describe.skipIf(!hasRelease).each(RELEASES)("tool loops of %s", (release) => {
     await using llm = await openDesk(server.url);
     const done: string[] = [];
     const today = loops(llm, async (what) => (done.push(what), `${what} by new`));
-    const mesh = await meshes.join();
+    const mesh = await meshes.join({ absent: () => undefined }); // so it migrates nothing
     await using old = start(meshes, release, "loop-host", server.url);
     await old.waitForLine("ready");
     const [chat, form] = [remoteGraph(mesh, today.chat), remoteGraph(mesh, today.form)];
@@ -102,9 +102,10 @@ describe.skipIf(!hasRelease)("a task whose last tool loop is open", () => {
       );
       return steps(request, script, resultsIn(request).join().replaceAll(/["\\]/g, ""));
     });
+    const mesh = await meshes.join();
     await using before = start(meshes, from, "mover-host", server.url, "old", "none");
     await before.waitForLine("ready", 60_000);
-    const task = await (await meshes.join()).submit(Mover, "move", prompts);
+    const task = await mesh.submit(Mover, "move", prompts);
     const interrupted = await before.waitForLine(/^did piano/);
     process.kill(before.pid, "SIGKILL");
 

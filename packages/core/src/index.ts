@@ -115,7 +115,8 @@ export {
 export type { IdOfSend, SendingNode } from "./effects/running-node.ts";
 export { warnOnce, type WarningLog } from "./effects/warn-once.ts";
 export type { EnclosingEffect } from "./effects/enclosing-effect.ts";
-export { ambiguousName, isParked, parked } from "./effects/counted-records.ts";
+export { ambiguousName } from "./effects/counted-records.ts";
+export { doubtfulEffect, isDoubtful } from "./effects/doubtful-effect.ts";
 export { Effects, recordedEffects } from "./effects/effects.ts";
 export { EffectLocal } from "./effects/effect-local.ts";
 export { KeyedLoop, type KeyedContext } from "./effects/keyed-loop.ts";

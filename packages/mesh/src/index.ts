@@ -243,8 +243,7 @@ export type { EmitOptions } from "./base/context.ts";
 export type { HandledEvent, ListenerContext } from "./messaging/calls/listener-context.ts";
 /** @internal */
 export type { FailedWork } from "./base/failed-work.ts";
-export { checkOpenWork, findParkedWork } from "./api/open-work.ts";
-export type { ParkedWork } from "./durable/releases/parked-work.ts";
+export { checkOpenWork } from "./api/open-work.ts";
 export { replayOpenWork, type OpenFinding, type OpenTrial } from "./replay/open-replay.ts";
 export { ListenerReplay } from "./replay/listener-replay.ts";
 export { recordedExecution, type Action, type Execution } from "./replay/actions.ts";

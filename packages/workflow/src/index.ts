@@ -40,7 +40,6 @@ export { hostGraph } from "./remote/graph-host.ts";
 export { graphContract, graphOf } from "./remote/graph-contract.ts";
 export type { GraphDescription } from "./remote/graph-contract.ts";
 export type { GraphHostOptions, HostedGraph } from "./remote/graph-port.ts";
-export { findParkedRuns } from "./remote/parked-threads.ts";
 export { describeStuck, type RunsCheck, type StuckRun } from "./remote/stuck-runs.ts";
 export { remoteGraph } from "./remote/remote-graph.ts";
 export type { RemoteGraph } from "./remote/remote-graph.ts";

@@ -8,7 +8,7 @@ import { z } from "zod";
  * Arguments: what it calls itself, and the form of its effects. The host "old" never ends the charge of bob.
  */
 
-const [by, form] = process.argv.slice(2) as [string, "inputs" | "repeated" | "keys"];
+const [by, form] = process.argv.slice(2) as [string, string];
 
 async function bill(kind: string, context: Pick<TaskContext, "effect">): Promise<void> {
   const run = (what: string) => async (key: string) => {
@@ -17,7 +17,10 @@ async function bill(kind: string, context: Pick<TaskContext, "effect">): Promise
     return `${what} by ${by}`;
   };
   const charge = (who: string) => {
-    if (form === "keys") return context.effect(["charge", who], run(who));
+    if (form === "keys" || (form.startsWith("key for") && form.includes(who)))
+      return context.effect(["charge", who], run(who));
+    if (form === "steps" || form.startsWith("key for")) return context.effect("step", run(who));
+    if (form === "one input") return context.effect("charge", run(who), { input: 1 });
     return context.effect("charge", run(who), form === "inputs" ? { input: who } : {});
   };
   try {

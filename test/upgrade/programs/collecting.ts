@@ -59,7 +59,7 @@ export async function hostCollector(mesh: Mesh, by: string, bank: string): Promi
       context.effect(hasKeys ? [name] : name, run);
     const charge = (item: string) => {
       const run = (key: string) => tell({ step: item, key });
-      if (hasKeys) return context.effect(["charge", item], run);
+      if (hasKeys) return context.effect([by === "renamed" ? "pay" : "charge", item], run);
       return context.effect("charge", run, job.shape === "input" ? { input: item } : {});
     };
 

@@ -11,7 +11,6 @@ import { deadLetterChecks } from "./dead-letters.ts";
 import { listenerChecks } from "./listeners.ts";
 import { loopChecks } from "./loops.ts";
 import { openWorkChecks } from "./open-work.ts";
-import { parkedChecks } from "./parked-work.ts";
 import { runChecks } from "./runs.ts";
 import { storageChecks } from "./storage.ts";
 import { joinMesh } from "../arguments/mesh-options.ts";
@@ -41,7 +40,6 @@ export async function hostChecks(
   const stored = await Promise.all([
     runChecks(mesh),
     openWorkChecks(mesh),
-    parkedChecks(mesh, options.timeout),
     deadLetterChecks(mesh),
     listenerChecks(mesh),
     loopChecks(mesh),

@@ -60,6 +60,7 @@ const EXIT_OF: Record<ErrorCode, ExitCode> = {
   FENCED: EXIT.failed,
   DUPLICATE: EXIT.failed,
   GRAPH_CHANGED: EXIT.failed,
+  DOUBTFUL_EFFECT: EXIT.failed,
   STEP_LIMIT: EXIT.failed,
   RATE_LIMITED: EXIT.failed,
   MODEL_FAILED: EXIT.failed,

@@ -88,6 +88,10 @@ export const ERROR_CODES = {
     retryable: false,
     meaning: "The run was recorded under a graph that this one cannot continue.",
   },
+  DOUBTFUL_EFFECT: {
+    retryable: false,
+    meaning: "It is uncertain which record of a repeated effect belongs to which call.",
+  },
   STEP_LIMIT: { retryable: false, meaning: "A workflow has taken more steps than it may." },
   UNAUTHORIZED: { retryable: false, meaning: "The sender lacks the permission." },
   UNTRUSTED: { retryable: false, meaning: "A signature is missing, wrong, replayed or expired." },

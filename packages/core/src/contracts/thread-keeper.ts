@@ -31,8 +31,6 @@ export interface ThreadHost {
   hasPeers(): boolean;
   /** Leaves the partitions to the other hosts for a while. */
   giveWay(): void;
-  /** The same, but only if a host of 0.9.0 is there, which can continue parked work. */
-  giveWayToEarlier(): void;
 }
 
 /** The terms by which lists select a thread. @internal */

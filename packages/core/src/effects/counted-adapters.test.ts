@@ -24,6 +24,6 @@ test.each([
   ["agents that began together", ["clerk", "clerk#2", `${A}/model 1`, `${B}/model 1`]],
   ["agents that overlapped", ["clerk", `${A}/model 1`, "clerk#2", `${A}/model 2`]],
   ["a user's name that resembles an adapter's", ["orders/page 1", "orders/page 1#2"]],
-])("work is parked for %s", (_, ids) => {
+])("work is doubtful for %s", (_, ids) => {
   expect(ambiguousName(recordsOf(...ids))).toBe(ids[0]);
 });

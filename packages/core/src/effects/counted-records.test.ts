@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { Work, type Effect } from "../../../../test/support/effects-in-memory.ts";
-import { ambiguousName, isParked } from "./counted-records.ts";
+import { ambiguousName } from "./counted-records.ts";
 import { readKey } from "./effect-key.ts";
 import type { RecordOrigin } from "./record.ts";
 
@@ -26,8 +26,8 @@ const loop = (form: keyof typeof FORMS) => async (effect: Effect) => {
   return results;
 };
 
-async function expectParked(work: Work, handler: (effect: Effect) => Promise<unknown>) {
-  expect(isParked(await work.execute(handler).catch((error: unknown) => error))).toBe(true);
+async function expectDoubt(work: Work, handler: (effect: Effect) => Promise<unknown>) {
+  await expect(work.execute(handler)).rejects.toMatchObject({ code: "DOUBTFUL_EFFECT" });
 }
 
 describe.for(["strings", "keys"] as const)("a loop with %s", (form) => {
@@ -43,22 +43,22 @@ describe.for(["strings", "keys"] as const)("a loop with %s", (form) => {
   );
 
   test.for(["parallel", "detached", "begins", "retry", "caught", "afterFailure"])(
-    "is parked if a record has %s",
+    "is doubtful if a record has %s",
     async (flag) => {
       const work = begun({ ...TWO, "charge#2": { ...TWO["charge#2"], [flag]: true } });
       expect(ambiguousName(work.records)).toBe("charge");
-      await expectParked(work, loop(form));
+      await expectDoubt(work, loop(form));
       expect(work.ran).toEqual([]);
     },
   );
 
-  test("is parked while it runs if its only record is of a parallel call", async () => {
+  test("is found doubtful while it runs if its only record is of a parallel call", async () => {
     const work = begun({ charge: { parallel: true } });
     expect(ambiguousName(work.records)).toBeUndefined();
     const seen: unknown[] = [];
     const charge = async (effect: Effect, item: string) =>
       seen.push(await effect(FORMS[form](item), () => item));
-    await expectParked(work, (effect) => Promise.all([charge(effect, "a"), charge(effect, "b")]));
+    await expectDoubt(work, (effect) => Promise.all([charge(effect, "a"), charge(effect, "b")]));
     expect([seen, work.ran]).toEqual([[], []]);
   });
 
@@ -82,12 +82,46 @@ const retrying = (form: keyof typeof FORMS) => async (effect: Effect) => {
   return effect(FORMS[form]("c"), fail).catch(() => effect(FORMS[form]("c"), () => "paid"));
 };
 
-test("a string that follows its own failure parks the work, and a key is tried again", async () => {
+test("a string that follows its own failure is doubtful, and a key is tried again", async () => {
   const work = begun(TWO);
-  await expectParked(work, retrying("strings"));
+  await expectDoubt(work, retrying("strings"));
   expect(await work.execute(retrying("keys"))).toBe("paid");
   expect(await work.execute(retrying("keys"))).toBe("paid");
   expect(work.ran).toEqual(["charge#3", "charge#3", "charge#3"]);
+});
+
+test("a repeat that has gained another name or other ids does not run again", async () => {
+  const { id, input } = readKey(["charge", 1]);
+  const twins = { [id]: { name: "charge", input }, twin: { name: "charge", input: `${input}#2` } };
+  for (const work of [begun(twins), begun(TWO)]) {
+    const key = work.records[0]!.name === id ? (["charge", 1, "a"] as const) : (["pay"] as const);
+    await expectDoubt(work, (effect) => effect(key, fail).catch(() => "swallowed"));
+    expect(work.ran).toEqual([]);
+  }
+});
+
+test("the next number goes to no repeat after a call that may have had it", async () => {
+  const after = (form: keyof typeof FORMS) => async (effect: Effect) => {
+    for (const item of "ab") await effect(FORMS[form](item), fail);
+    await effect(["pay", "c"], () => "c");
+    return effect(FORMS[form]("d"), (key) => key);
+  };
+  const work = begun(TWO);
+  for (const _ of [1, 2]) await expectDoubt(work, after("strings"));
+  expect(await work.execute(after("keys"))).toBe(readKey(["charge", "d"]).id);
+});
+
+test("two repeated names continue in turns, around an effect that has not ended", async () => {
+  const inner = { mail: { within: "all" }, "mail#2": { name: "mail", use: 1, within: "all" } };
+  const work = begun({ ...TWO, ...inner });
+  await work.execute(async (effect) => {
+    for (const _ of [1, 2]) await effect("charge", fail);
+    await effect("all", async () => {
+      for (const _ of [1, 2, 3]) await effect("mail", () => 1);
+    });
+    await effect("charge", () => 1);
+  });
+  expect(work.ran).toEqual(["all", "mail#3", "charge#3"]);
 });
 
 test("a key that is repeated fails in counted work too", async () => {
@@ -113,7 +147,7 @@ test("names that were used once, inputs and prompts are found, even beside a dou
     await effect(["outer"], () => effect(["inner"], (key) => key)),
   ]);
   expect(results).toEqual(["new", id, "llm.1.model", "ask", "inner#2"]);
-  await expectParked(work, (effect) => effect("charge", fail));
+  await expectDoubt(work, (effect) => effect("charge", fail));
 });
 
 test("an adapter finds its numbered records beside parallel calls", async () => {

@@ -1,7 +1,6 @@
 // Up to 0.9.0, a handler could repeat a string name, and its records are counted: `charge`,
-// `charge#2`. Work that has such records continues by that count where the count is exact, and is
-// parked otherwise.
-import { MeshError, quote } from "../base/errors.ts";
+// `charge#2`. Work that has such records continues by that count where the count is exact, and
+// fails with `DOUBTFUL_EFFECT` otherwise.
 import { isNumberedName, ranInARow } from "./counted-adapters.ts";
 import { keyOf, placeOf, storedEffects } from "./record.ts";
 import type { EffectRecord, RecordOrigin, StoredEffect } from "./record.ts";
@@ -10,6 +9,7 @@ import { readNumbered, type KeyParts } from "./record-name.ts";
 /** The counted records of one key. */
 export interface Series {
   readonly name: string;
+  readonly within: string | undefined;
   /** The records, by how many calls came before each. */
   readonly repeats: Map<number, StoredEffect>;
   isRepeated: boolean;
@@ -26,11 +26,20 @@ export class CountedRecords {
   readonly #withInput = new Set<string>();
   /** The names of effects that have begun at an unknown place. */
   readonly #unplaced = new Set<string>();
+  readonly #ids = new Set<string>();
+  /** The places of the names that the earlier release has certainly used. */
+  readonly #names = new Set<string>();
+  /** The series without a sign of parallel calls or caught failures, by enclosing effect. */
+  readonly #inSequence = new Map<string | undefined, Series[]>();
 
   constructor(effects: readonly StoredEffect[]) {
     const ids = new Set(effects.map(({ id }) => id));
+    const lastRank = effects.reduce((last, { origin }) => Math.max(last, origin?.rank ?? -1), -1);
     for (const effect of effects) {
       const { id, origin } = effect;
+      if (origin?.order === undefined) this.#ids.add(id);
+      if (origin?.order === undefined || (origin.ranked ?? 0) <= lastRank)
+        this.#names.add(placeOf({ ...keyOf(effect), input: undefined }));
       if (origin?.order !== undefined) continue;
       if (origin === undefined) this.#unplaced.add(readNumbered(id).id);
       else this.#add(effect, origin);
@@ -41,8 +50,10 @@ export class CountedRecords {
     for (const series of this.#series.values()) {
       if (series.isDoubtful) continue;
       const records = [...series.repeats.values()];
-      if (!records.some(hasDoubt) || isNumberedName(series.name)) continue;
-      series.isDoubtful = records.length === 1 || !ranInARow(series.name, records, effects);
+      if (isNumberedName(series.name)) continue;
+      if (records.some(hasDoubt))
+        series.isDoubtful = records.length === 1 || !ranInARow(series.name, records, effects);
+      else this.#inSequence.getOrInsert(series.within, []).push(series);
     }
   }
 
@@ -54,6 +65,19 @@ export class CountedRecords {
 
   of(key: KeyParts): Series | undefined {
     return this.#series.get(placeOf(key));
+  }
+
+  has(id: string): boolean {
+    return this.#ids.has(id);
+  }
+
+  /** Whether the earlier release has recorded the key's name, with any ids. */
+  knows(key: KeyParts): boolean {
+    return this.#names.has(placeOf({ ...key, input: undefined })) || this.#unplaced.has(key.name);
+  }
+
+  inSequence(within: string | undefined): readonly Series[] {
+    return this.#inSequence.get(within) ?? [];
   }
 
   /** Whether the key's name was called as a string without an input. */
@@ -69,6 +93,7 @@ export class CountedRecords {
     const { repeat, ...key } = keyOf(effect);
     const series = this.#series.getOrInsertComputed(placeOf(key), () => ({
       name: key.name,
+      within: key.within,
       repeats: new Map<number, StoredEffect>(),
       isRepeated: false,
       isDoubtful: false,
@@ -86,20 +111,7 @@ function hasDoubt({ origin }: StoredEffect): boolean {
   return DOUBTS.some((flag) => origin?.[flag] !== undefined);
 }
 
-/** Returns the name of an effect for which work must be parked before its handler starts. */
+/** Returns the name of an effect for which work must fail before its handler starts. */
 export function ambiguousName(records: Iterable<EffectRecord>): string | undefined {
   return new CountedRecords(storedEffects(records)).ambiguousName;
-}
-
-class Parked extends MeshError {}
-
-/** The error of an execution whose work must wait for the release that began it. */
-export function parked(name: string): MeshError {
-  const text = `This work began under Plexus 0.9.0 or earlier, and it is unknown which record of ${quote(name)} belongs to which call. It waits for a host of 0.9.0 with the earlier code.`;
-  return new Parked("CONFLICT", text, { retryable: true, details: { parked: name } });
-}
-
-/** True for an error of {@link parked} in this process, and not for a copy from a child task. */
-export function isParked(error: unknown): error is MeshError & { details: { parked: string } } {
-  return error instanceof Parked;
 }

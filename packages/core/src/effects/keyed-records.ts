@@ -1,6 +1,8 @@
-import { CountedRecords, parked } from "./counted-records.ts";
+import { CountedRecords } from "./counted-records.ts";
+import { doubtfulEffect } from "./doubtful-effect.ts";
 import { repeatedKey, type EffectCall } from "./effect-key.ts";
 import { keyOf, storedEffects, type EffectRecord, type StoredEffect } from "./record.ts";
+import { RepeatCheck } from "./repeat-check.ts";
 import type { KeyUse } from "./used-keys.ts";
 import { numberedId, type KeyParts } from "./record-name.ts";
 
@@ -30,6 +32,7 @@ export class KeyedRecords {
   readonly positions = new Map<string, number>();
   /** Set if the work has begun under the rules of an earlier release. */
   readonly #counted: CountedRecords | undefined;
+  readonly #check: RepeatCheck | undefined;
   /** See {@link #slotsOf}. */
   readonly #slots = new Map<string, Map<string | undefined, Slot>>();
   /** The records without an origin, which only their ids identify. */
@@ -41,8 +44,10 @@ export class KeyedRecords {
 
   constructor(records: Iterable<EffectRecord>, { occupied, isCounted }: OtherRecords) {
     const effects = storedEffects(records).toSorted(byArrival);
-    if (isCounted || effects.some(({ origin }) => origin?.order === undefined))
+    if (isCounted || effects.some(({ origin }) => origin?.order === undefined)) {
       this.#counted = new CountedRecords(effects);
+      this.#check = new RepeatCheck(this.#counted);
+    }
     this.#taken = new Set(occupied);
     for (const effect of effects) {
       const { id, origin, result } = effect;
@@ -61,8 +66,14 @@ export class KeyedRecords {
     }
   }
 
-  /** Throws `INVALID_CONTRACT` for a repeated key, and the error of `parked` for a doubt. */
+  /** Throws `INVALID_CONTRACT` for a repeated key, and `DOUBTFUL_EFFECT` for an uncertain match. */
   find(call: EffectCall, use: KeyUse): Slot {
+    const slot = this.#find(call, use);
+    this.#check?.note(call, slot.id, slot.result !== undefined);
+    return slot;
+  }
+
+  #find(call: EffectCall, use: KeyUse): Slot {
     if (use.numbered === "all") return this.#slot(call, call.use!);
     if (this.#counted) return this.#byCount(this.#counted, call, use);
     if (use.repeat > 0 || use.numbered === "some") throw repeatedKey("effect", call.key, call.cure);
@@ -72,18 +83,20 @@ export class KeyedRecords {
   #byCount(counted: CountedRecords, call: EffectCall, use: KeyUse): Slot {
     const hadNoInput = counted.hadNoInput(call);
     if (call.input === undefined) {
-      if (!hadNoInput && counted.hadInput(call)) throw parked(call.name);
+      if (!hadNoInput && counted.hadInput(call)) throw doubtfulEffect(call.name);
       // Only an id could tell the retry of a failed call from the call for the next item.
-      if (call.isString && use.followsFailure) throw parked(call.name);
+      if (call.isString && use.followsFailure) throw doubtfulEffect(call.name);
       return this.#repeated(call, use, hadNoInput ? use.use : use.repeat);
     }
     const hasGainedIds = hadNoInput && !counted.hadInput(call);
     if (!hasGainedIds || use.repeat > 0 || this.#slotsOf(call, 0).has(call.input))
       return this.#repeated(call, use, use.repeat);
     const formerly = { ...call, input: undefined };
-    if (counted.of(formerly)?.isDoubtful) throw parked(call.name);
+    if (counted.of(formerly)?.isDoubtful) throw doubtfulEffect(call.name);
     const recorded = this.#slotsOf(call, use.use).get(undefined);
-    return recorded ? { ...recorded, repeat: 0 } : this.#slot(call, 0, call.name);
+    if (recorded) return { ...recorded, repeat: 0 };
+    const isContested = this.#check!.isContested(call, counted.of(formerly), use.use);
+    return this.#slot(call, 0, isContested ? call.id : call.name);
   }
 
   /** Returns the slot of a call in counted work, where a key may be repeated in sequence. */
@@ -92,7 +105,9 @@ export class KeyedRecords {
     const mayRepeat = call.isString || series?.isRepeated;
     if (use.repeat > 0 && !mayRepeat) throw repeatedKey("effect", call.key, call.cure);
     const isCounting = repeat > 0 || series?.isRepeated;
-    if (use.overlaps || (isCounting && series?.isDoubtful)) throw parked(call.name);
+    if (use.overlaps || (isCounting && series?.isDoubtful)) throw doubtfulEffect(call.name);
+    const isNew = !this.#slotsOf(call, repeat).has(call.input);
+    if (isNew && this.#check!.isContested(call, series, repeat)) throw doubtfulEffect(call.name);
     return this.#slot(call, repeat);
   }
 

@@ -1,5 +1,5 @@
 // This file writes and reads the stored names of the records of tasks and nodes. Open work of
-// earlier releases has these names, and their hosts read ours, so no form may change.
+// earlier releases has these names, so a change of a form needs a migration.
 
 /** Releases since 0.5.0 hide the records with this prefix from the lists of effects. */
 const FOLLOW_UP = "#follow-up ";
@@ -25,7 +25,7 @@ export const RECORDS = {
 const PREFIXES = {
   /** Reserves an effect's id. The value is the call's origin. */
   reservation: "#reserved ",
-  /** The id is the effect that parks the work. An operator may read names, but no values. */
+  /** 0.10.0 has noted a doubtful effect here, and no execution depends on that. */
   parked: `${FOLLOW_UP}parked `,
   /** The id is how many events of the outbox are published. */
   published: `${RECORDS.outbox} `,

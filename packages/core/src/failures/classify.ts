@@ -1,5 +1,4 @@
 import type { ErrorCode, MeshError } from "../base/errors.ts";
-import { isParked } from "../effects/counted-records.ts";
 import type { Outage } from "../outages/failure-facts.ts";
 import { evidenceOf, outageOf } from "../outages/outage.ts";
 import {
@@ -65,18 +64,9 @@ const KIND_OF_OUTAGE: Record<Outage["kind"], PassingFailure["kind"]> = {
   "lone-failure": "lone-failure",
 };
 
-/** Its own subject keeps this wait from using up the time of the waits that follow it. */
-const PARKED: PassingFailure = {
-  kind: "parked",
-  reason: "host",
-  isRetryable: true,
-  step: { ms: Infinity, subject: "parked", reason: "host" },
-};
-
 /** Reads what has happened from an error's code, details and causes. */
 export function classify(thrown: ThrownError, now = Date.now()): Failure {
   const { error, accident = false, answerable } = thrown;
-  if (isParked(error)) return PARKED;
   const cause = decisiveError(error);
   const isRetryable = (error.retryable || accident) && !isSpent(cause);
   const step = statedWaitOf(error);

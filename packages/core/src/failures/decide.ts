@@ -58,8 +58,6 @@ export const ACTIONS: Record<Failure["kind"], Record<Patience["kind"], Action>> 
   question:       { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
   // The work belongs to a paused loop. Only an operator or a deadline ends this wait.
   loop:           { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
-  // Only a host of 0.9.0 can match the work's records to its calls. Only a deadline ends this wait.
-  parked:         { patient: "wait",             awaited: "wait",             counted: "wait",    urgent: "wait",    "no-wait": "wait" },
 };
 
 /** True if a failure with this reason is an outage. The others come from limits and from people. */

@@ -43,8 +43,7 @@ export interface PassingFailure extends AnyFailure {
     | "mesh-paused"
     | "budget"
     | "question"
-    | "loop"
-    | "parked";
+    | "loop";
   readonly reason: WaitReason;
   /** The pause that was asked for, in ms. */
   readonly afterMs?: number | undefined;

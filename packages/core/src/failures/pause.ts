@@ -7,7 +7,7 @@ import { keeperOf, type GivenTurn } from "./turns.ts";
 
 const POLL = { firstMs: 1_000, maxMs: 300_000, factor: 4 };
 const BUDGET_POLL = { firstMs: 2_000, maxMs: 60_000 };
-const PARKED_POLL = { firstMs: 1_000, maxMs: 30_000 };
+const LOOP_POLL = { firstMs: 1_000, maxMs: 30_000 };
 /** A paced pause is at most this multiple of the time waited, so a short outage delays little. */
 const PACED_GROWTH = 8;
 /** Paced pauses end at multiples of this time, so that retries share round trips to the broker. */
@@ -31,7 +31,6 @@ export function pause(verdict: Verdict, work: FailedWork, spread: Spread): numbe
   if (verdict.kind === "give up") return undefined;
   if (verdict.kind === "retry") return beforeRetry(verdict.afterMs, work, spread);
   if (verdict.failure.kind === "question") return untilAnswer(verdict);
-  if (verdict.failure.kind === "parked") return untilFreed(verdict, work, spread);
   if (verdict.failure.kind === "loop") return untilFreed(verdict, work, spread);
   if (verdict.failure.kind === "budget") return untilRenewal(verdict, work, spread);
   return verdict.failure.isExact ? untilTurn(verdict) : afterRefusal(verdict, work, spread);
@@ -73,9 +72,9 @@ function untilAnswer({ refusals, leftMs }: Wait): number {
   return Math.max(0, Math.min(backoffMs(POLL, refusals.postponed), leftMs + PAST_MS));
 }
 
-/** Nothing wakes parked work or a paused loop, so they poll for a host or an operator's order. */
+/** Nothing wakes a paused loop, so it polls for an operator's order. */
 function untilFreed({ refusals, leftMs }: Wait, { now }: FailedWork, spread: Spread): number {
-  const pollMs = backoffMs(PARKED_POLL, refusals.postponed);
+  const pollMs = backoffMs(LOOP_POLL, refusals.postponed);
   const delayMs = Math.max(pollMs, pacedMs(refusals.since, now, POLL.maxMs, spread));
   return Math.max(0, Math.min(delayMs, leftMs + PAST_MS));
 }

@@ -1,4 +1,3 @@
-import { parkedIn, type ParkedWork } from "../durable/releases/parked-work.ts";
 import type { ReleaseCheck } from "../durable/releases/release-check.ts";
 import { ask } from "../runtime/control/control-request.ts";
 import { sessionOf } from "../session-of.ts";
@@ -11,13 +10,4 @@ export async function checkOpenWork(
 ): Promise<ReleaseCheck | null> {
   const runtime = sessionOf(mesh).requireOpen();
   return (await ask(runtime, instance, "open", timeoutMs)) as ReleaseCheck | null;
-}
-
-/** @internal Finds the parked work that is no run. Work that `signal` leaves unread has its reason. */
-export function findParkedWork(
-  mesh: object,
-  signal: AbortSignal,
-  onPartial: (agents: readonly string[]) => void,
-): Promise<ParkedWork[]> {
-  return sessionOf(mesh).tasks.inAllStreams((one) => parkedIn(one, signal), { onPartial });
 }

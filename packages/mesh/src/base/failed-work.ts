@@ -23,10 +23,22 @@ export interface Failure<Ref> {
   readonly attempts: number;
 }
 
+/**
+ * The dead letter of doubtful work is `pending` until it is discarded or its retry has ended. A
+ * discarded letter leaves nothing, so it is `none`. @internal
+ */
+export type LetterState = "pending" | "retried" | "none";
+
+/** How often a host reads the state of a dead letter that holds a key. */
+export const HELD_POLL_MS = 2_000;
+
 /** Keeps one owner's failed work in the mesh's list of dead letters, and takes the retries. @internal */
 export interface FailedWork<Ref> {
   /** Resolves with the letter's id. If the broker refuses the letter, logs that and resolves with undefined. Rejects only if closed. */
   store(failure: Failure<Ref>): Promise<string | undefined>;
+  /** Like {@link store}, for work that stays open until {@link stateOf} is no longer `pending`. */
+  hold(failure: Failure<Ref>): Promise<string | undefined>;
+  stateOf(key: string, name: string): Promise<LetterState>;
   /** Removes the dead letter of work that has been done or deleted meanwhile, if there is one. Never rejects. */
   drop(key: string, name: string): Promise<void>;
   /** Takes no more retries. */

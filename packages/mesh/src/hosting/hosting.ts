@@ -23,7 +23,6 @@ import type { Entities } from "../durable/entities/entities.ts";
 import type { Metrics } from "../base/metrics/metrics.ts";
 import type { Stalls } from "../base/stalls.ts";
 import type { Lifelines } from "../runtime/membership/lifelines.ts";
-import { earlierHosts } from "../runtime/attempts/parking.ts";
 import { assertRecordFits } from "../runtime/membership/record.ts";
 import type { Registry } from "../runtime/membership/registry.ts";
 import type { Runtime } from "../runtime/runtime.ts";
@@ -218,10 +217,6 @@ export class Hosting {
           closed,
           hasPeers: () => services.runtime.directory.instancesOf(contract.name).length > 1,
           giveWay: () => health.giveWay(),
-          giveWayToEarlier: () =>
-            earlierHosts(services.runtime, contract.name, "invoke").forEach((peer) =>
-              health.giveWay(peer),
-            ),
         }),
       make: (host, partition, epoch) =>
         keeper.indexing && partition === INDEX_PARTITION

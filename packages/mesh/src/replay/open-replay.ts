@@ -4,7 +4,7 @@ import {
   RECORDS,
   allowedUntil,
   didYouMean,
-  isParked,
+  isDoubtful,
   isTransient,
   settledWithin,
   toMeshError,
@@ -262,7 +262,7 @@ function errorOf(taker: Taker, outcome: WorkOutcome): MeshError | undefined {
 }
 
 function judgeError(error: MeshError, { message }: FittingTask): OpenVerdict {
-  if (isParked(error)) return { verdict: "fails", why: `It would be parked. ${error.message}` };
+  if (isDoubtful(error)) return { verdict: "fails", why: error.message };
   if (parseHistory(message.header(HISTORY)).at(-1)?.message === error.message)
     return { verdict: "notice", why: `The handler fails as in its last attempt: ${error.message}` };
   // These errors are about today's mesh and this process's role, and say nothing of the handler.

@@ -1,4 +1,4 @@
-import { canceledError, isMeshError, toMeshError, type WireError } from "@plexus/core";
+import { canceledError, isDoubtful, isMeshError, toMeshError, type WireError } from "@plexus/core";
 import { StepTasks } from "./step-tasks.ts";
 import { END } from "../model/command.ts";
 import { pausesAt } from "../model/breakpoint.ts";
@@ -245,7 +245,8 @@ export class Machine {
     run.error = error;
     delete run.paused;
     this.#abortAll();
-    if (this.#root !== this) {
+    // A doubtful node has not failed in its work, so the run stays as it is for a retry.
+    if (this.#root !== this || isDoubtful(error)) {
       run.status = "failed";
       return;
     }
@@ -329,7 +330,7 @@ export class Machine {
     if (status !== "completed" && status !== "failed") return true;
     task.state = { is: "leaving", child: child.run };
     const { tolerance } = this.plan.nodes.get(task.node)!;
-    if (error === undefined || tolerance !== undefined) {
+    if (error === undefined || (tolerance !== undefined && !isDoubtful(error))) {
       this.#tasks.execute(task);
     } else {
       this.#tasks.busy++;

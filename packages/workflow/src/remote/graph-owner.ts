@@ -18,7 +18,6 @@ import {
   type ThreadKeeper,
 } from "@plexus/core";
 import { breakpointsIn } from "../model/breakpoint.ts";
-import { parkedIn } from "../waits/parked-runs.ts";
 import { audited } from "./audited.ts";
 import { Broadcasts } from "./broadcast.ts";
 import { DelayedRuns, admitted, refuseRun, type Begin } from "./delayed-runs.ts";
@@ -79,7 +78,6 @@ export class GraphOwner implements ThreadKeeper {
           this.#graph.invoke(input, { ...runOptions, ...options });
         return this.#follow(call, waits, this.#delayed.admitted(call, begin), input).catch(
           async (error: unknown) => {
-            if (parkedIn(error)) throw this.#refuseParked(call.thread, error as MeshError);
             if (
               !waits.caller ||
               !isMeshError(error, "INVALID_INPUT") ||
@@ -205,14 +203,6 @@ export class GraphOwner implements ThreadKeeper {
     return true;
   }
 
-  /** Gives way to a host that can continue a parked run, and returns the error for its caller. */
-  #refuseParked(thread: string, error: MeshError): MeshError {
-    this.#host?.giveWayToEarlier();
-    if (taskOf(thread) === undefined) return error;
-    // A task on a host of 0.9.0 fails with `GRAPH_CHANGED`, but asks again after this code.
-    return new MeshError("OVERLOADED", error.message, { details: error.details, retryable: false });
-  }
-
   async #history(thread: string, options: GraphCommands["history"]): Promise<StateSnapshot[]> {
     const found: StateSnapshot[] = [];
     let bytes = 0;
@@ -230,8 +220,7 @@ export class GraphOwner implements ThreadKeeper {
       // The owner continues every tenant's runs, whichever work has woken it.
       await forTenant(undefined, () => this.#graph.resume(thread));
     } catch (error) {
-      if (parkedIn(error)) this.#host?.giveWayToEarlier();
-      else if (!isFailure(error) && isMeshError(error, "GRAPH_CHANGED"))
+      if (!isFailure(error) && isMeshError(error, "GRAPH_CHANGED"))
         await this.#givesWay({ thread });
       if (!isFailure(error)) throw error; // a failure of the run itself is recorded, so only log it
       this.#report(thread, error);

@@ -1,17 +1,8 @@
 import { inspect } from "node:util";
-import {
-  MeshError,
-  currentWork,
-  followers,
-  isMeshError,
-  parked,
-  retrying,
-  truncate,
-} from "@plexus/core";
+import { MeshError, currentWork, followers, isMeshError, retrying, truncate } from "@plexus/core";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { NodePlan, Plan } from "../model/plan.ts";
 import type { StateSnapshot } from "../runner/history.ts";
-import { parkedIn } from "../waits/parked-runs.ts";
 import type { GraphMesh } from "./graph-port.ts";
 import { remoteGraph } from "./remote-graph.ts";
 import { isAbandoned, taskThread } from "./task-thread.ts";
@@ -89,8 +80,6 @@ export function graphTask<Input, Output>(
       ? remote.invoke(null, { ...options, id: `${id}.${before.checkpoint}` })
       : remote.invoke(input, { ...options, id });
     const run = await running.catch(async (error: unknown) => {
-      const doubt = parkedIn(error);
-      if (doubt) throw parked(doubt.name); // the task waits as long as its run
       if (!isMeshError(error) || isUnreachable(error)) throw error;
       const { status, checkpoint = 0 } = (await look()) ?? {};
       if (status === "failed") await wasReported(checkpoint);

@@ -2,7 +2,6 @@ import {
   MeshError,
   encodeEffectResult,
   executeAttempt,
-  isParked,
   onAbort,
   toMeshError,
   type AttemptFailure,
@@ -33,7 +32,6 @@ import type { RunLog } from "../threads/run-log.ts";
 import type { RunState } from "../model/run.ts";
 import { countOf } from "../engine/schedule.ts";
 import { awaitsStopped, isOver } from "../model/task.ts";
-import { parkedError, parkingRecord } from "../waits/parked-runs.ts";
 import { tracedStep } from "./traced-step.ts";
 
 type Deaths = Pick<StoredWork, "deaths" | "countDeath">;
@@ -303,8 +301,6 @@ export class Driver {
 
   #ended(id: string, execution: Execution, event: RunEvent): void {
     if (!this.#executing.end(id, execution.context)) return;
-    const { broken, node } = execution.context;
-    if (isParked(broken)) return this.#park(id, node, broken);
     if (event.type === "done") execution.context.workEnd.announce("has succeeded");
     if (event.type === "failed" && event.retryAt === undefined)
       execution.context.workEnd.announce("has ended");
@@ -314,14 +310,6 @@ export class Driver {
       this.#permit = undefined;
     }
     this.#queue.add(event);
-    this.#leaveIfIdle();
-  }
-
-  /** Leaves the run without an outcome for this task, once the other nodes of the step have ended. */
-  #park(task: string, node: string, { details }: MeshError): void {
-    const { parked: name } = details as { readonly parked: string };
-    this.#leaving ??= { error: parkedError(this.plan.name, { node, name }) };
-    this.#queue.add({ type: "effect", task, ...parkingRecord(name) });
     this.#leaveIfIdle();
   }
 

@@ -1,5 +1,6 @@
 import {
   MeshError,
+  isDoubtful,
   ON_WAIT,
   asOwnFailure,
   currentWork,
@@ -238,7 +239,7 @@ export class Execution {
 
   /** Calls `work` under the node's timeout for one attempt. */
   #bounded(node: Pick<NodePlan, "name" | "timeoutMs" | "retry">, work: () => unknown): unknown {
-    this.context.assertNotParked();
+    this.context.assertCertain();
     if (this.#refusal) throw this.#refusal;
     const { timeoutMs } = node;
     const start = (): unknown => {
@@ -345,6 +346,7 @@ export class Execution {
     if (this.context.leave() !== undefined) return this.#waits();
     const failed = this.#failed(this.context.broken ?? error, node.retry);
     if (failed.retryAt !== undefined || node.tolerance === undefined) return failed;
+    if (isDoubtful(failed.error)) return failed;
     try {
       const sent = this.#located.task.sent?.input;
       const update = node.tolerance.instead(originalError(failed.error), sent);

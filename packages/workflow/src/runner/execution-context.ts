@@ -3,7 +3,7 @@ import {
   cachingReadKey,
   Effects,
   paced,
-  parked,
+  doubtfulEffect,
   toMeshError,
   type MeshError,
   type Duration,
@@ -28,7 +28,7 @@ import {
 import { earlierWaits } from "../waits/recorded-waits.ts";
 import { Races } from "../waits/races.ts";
 import { NodeRecords } from "./node-records.ts";
-import { effectRecords, parkedNameOfTask } from "../waits/parked-runs.ts";
+import { doubtfulName, effectRecords } from "../waits/doubtful-records.ts";
 import type { Takeover } from "../threads/takeover.ts";
 import { Suspension, type Suspensions } from "../waits/suspension.ts";
 
@@ -311,11 +311,11 @@ export class ExecutionContext implements NodeContext {
   }
 
   /** Breaks the attempt, before its node starts, if the task's records cannot be matched exactly. */
-  assertNotParked(): void {
-    // The session has checked the run, but lets a retry and a canceled compensation pass.
-    if (this.attempt === 1 && this.#task.undoes === undefined) return;
-    const name = parkedNameOfTask(this.#task);
-    if (name !== undefined) throw this.#answers.effects.stop(parked(name));
+  assertCertain(): void {
+    const { origins, asked, offer, spare } = this.#task;
+    if (!(origins ?? asked ?? offer ?? spare) || !this.#answers.isCounted) return;
+    const name = doubtfulName(this.#task);
+    if (name !== undefined) throw this.#answers.effects.stop(doubtfulEffect(name));
   }
 
   /** Whether a wait has thrown to suspend the node. */

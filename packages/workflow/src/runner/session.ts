@@ -204,7 +204,7 @@ export class Sessions {
     const undoing = undoingPlan(found.recorded, plan, migrations);
     const undoes = run.status === "compensating" ? run.tasks[0]?.undoes : undefined;
     const goesOn = undoes !== undefined && (run.canceled || canUndo(undoing, undoes.path));
-    if (ends === undefined && (!goesOn || found.parked)) throw error;
+    if (ends === undefined && !goesOn) throw error;
     return { run, stuck: { plan: undoing, error } };
   }
 

@@ -1,4 +1,4 @@
-import { asRecorded, isListed, settledWithin } from "@plexus/core";
+import { asRecorded, isListed, isDoubtful, settledWithin } from "@plexus/core";
 import type { Effect, RunEvent } from "../model/event.ts";
 import { nodeAt, type Plan } from "../model/plan.ts";
 import type { RunState, StoppedTask, Task, Undo } from "../model/run.ts";
@@ -73,6 +73,7 @@ export class StoppedNodes {
   find(event: RunEvent, before: StepBefore): StoppedTask[] | undefined {
     const { run } = this.#recorder;
     const ends = !before.failed && run.error !== undefined;
+    if (run.error !== undefined && isDoubtful(run.error)) return undefined; // nothing is undone
     if (event.type === "start" || (event.type === "cancel" && event.keep)) return undefined;
     const source = "task" in event ? event.task : undefined;
     if (!ends && !source?.includes("/")) return undefined;

@@ -3,7 +3,7 @@ import type { NodePlan, Plan } from "../model/plan.ts";
 import { barePlan, planOf, type RecordedGraph } from "../model/recorded-graph.ts";
 import type { RunState } from "../model/run.ts";
 import { childOf, isOver } from "../model/task.ts";
-import { parkedError, parkedName, parkedProblem, type ParkedName } from "../waits/parked-runs.ts";
+
 import { hasOtherFields } from "./changed-channels.ts";
 import { adapt, migrationFor, renamedBy, type Migration } from "./migration.ts";
 import { readThread, type ThreadReader } from "./thread.ts";
@@ -26,8 +26,6 @@ export interface Stuck {
   readonly remains: RunState;
   /** True if a reducer that this graph lacks may have failed the run. */
   readonly mayHaveFailed: boolean;
-  /** Set if the cause is not the graph, but the records that an earlier release has left. */
-  readonly parked?: ParkedName;
 }
 
 /**
@@ -42,11 +40,6 @@ export function continuationOf(
 ): Continuation {
   const { run, graph: recorded, plan: readWith } = readAnyhow(stored, plan);
   if (recorded === undefined) return { is: "same", run };
-  const parked = parkedName(run);
-  if (parked !== undefined) {
-    const problems = [parkedProblem(parked)];
-    return { is: "stuck", run, recorded, problems, remains: run, mayHaveFailed: false, parked };
-  }
   if (readWith === plan) {
     // Pass no migrations: a migration from this version must not apply to this version's own runs.
     const filled = hasOtherFields(run, plan) ? adapt(run, recorded, plan, []) : undefined;
@@ -90,8 +83,7 @@ function readAnyhow(stored: StoredThread, plan: Plan): ThreadReader {
 }
 
 /** The `GRAPH_CHANGED` error that explains why a thread cannot continue and how to fix that. */
-export function stuckError({ run, recorded, problems, parked }: Stuck, plan: Plan): MeshError {
-  if (parked) return parkedError(plan.name, parked);
+export function stuckError({ run, recorded, problems }: Stuck, plan: Plan): MeshError {
   const otherwise = isOver(run) ? "" : ", or cancel the run";
   return new MeshError(
     "GRAPH_CHANGED",

@@ -70,6 +70,11 @@ export class Answers {
   /** The same for the questions of each name. */
   readonly #uses = new Map<string, number>();
 
+  /** True if the task began under a release that allowed repeats without a key. */
+  get isCounted(): boolean {
+    return this.#keyed.isCounted;
+  }
+
   constructor(task: Task, effects: Effects, { recorded, isCounted, isPositional }: EarlierWaits) {
     this.task = task;
     this.effects = effects;

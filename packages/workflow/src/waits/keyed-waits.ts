@@ -1,4 +1,4 @@
-import { MeshError, parked, quote, type Effects, type EnclosingEffect } from "@plexus/core";
+import { MeshError, doubtfulEffect, quote, type Effects, type EnclosingEffect } from "@plexus/core";
 import { defaultKey, labelOf, ranBesideOthers, type RecordedWait } from "./recorded-waits.ts";
 
 /** The calls of one kind of wait, in the node's function or in one run of an effect's. */
@@ -65,7 +65,7 @@ export class KeyedWaits {
     if (calls.count > 0 || isSkipped) {
       if (!this.isCounted) throw this.#effects.stop(repeatedWait(what));
       const isInSequence = !calls.isOpen && !areParallel(records);
-      if (!isInSequence || isSkipped || this.hasEffectFailed) this.#park(what);
+      if (!isInSequence || isSkipped || this.hasEffectFailed) this.#doubt(what);
     }
     calls.count++;
     calls.isOpen = true;
@@ -91,7 +91,7 @@ export class KeyedWaits {
     const { count } = this.#callsOf(kind);
     if (this.isCounted) {
       if (!areParallel(records)) return count < records.length ? this.next(kind) : {};
-      return sameItem.includes(kind) ? this.next(kind) : this.#park(kind);
+      return sameItem.includes(kind) ? this.next(kind) : this.#doubt(kind);
     }
     const recorded = records[0]!;
     if (count > 0 || !sameItem.includes(kind)) return {};
@@ -115,8 +115,8 @@ export class KeyedWaits {
     return byKind.getOrInsertComputed(what, () => ({ count: 0, isOpen: false }));
   }
 
-  #park(what: string): never {
-    throw this.#effects.stop(parked(labelOf(what)));
+  #doubt(what: string): never {
+    throw this.#effects.stop(doubtfulEffect(labelOf(what)));
   }
 }
 

@@ -78,10 +78,7 @@ export function ranBesideOthers({ parallel, branch, others }: Asked): boolean {
 
 /** Returns a kind of wait whose records, of an earlier release, cannot be matched exactly. */
 export function ambiguousWait(task: Task): string | undefined {
-  const waits = new Map(recordedWaits(task).map(({ to }) => [to.id, to]));
-  const open = task.state.is === "waiting" ? task.state.wait.asked : undefined;
-  if (open !== undefined) waits.set(open.id, open);
-  const unkeyed = [...waits.values()].filter(({ key }) => key === undefined);
+  const unkeyed = recordedWaits(task).flatMap(({ to }) => (to.key === undefined ? to : []));
   for (const alike of Map.groupBy(unkeyed, defaultKey).values()) {
     // A replay in which an effect succeeds skips its back-off, and a later sleep would get that.
     const isBackOff = alike.some(({ caught }) => caught !== undefined);

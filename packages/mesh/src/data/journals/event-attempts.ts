@@ -1,6 +1,7 @@
 import {
   MAX_DEATHS,
   ON_WAIT,
+  isDoubtful,
   keptOf,
   patienceOf,
   raceSignal,
@@ -63,7 +64,7 @@ export interface EventFollower {
 
 const GATES: Gates<EventAttempts> = { claim: [awaitResume], prepare: [storePosition] };
 
-/** The attempts at one event. A follower never skips an event, not even a dead letter. */
+/** The attempts at one event. A follower skips only an event whose doubtful dead letter is discarded. */
 export class EventAttempts implements AttemptedWork<boolean> {
   readonly follower: EventFollower;
   permit: Permit | undefined;
@@ -80,6 +81,8 @@ export class EventAttempts implements AttemptedWork<boolean> {
   /** False from an operator's retry until the attempt that follows it. */
   #isAutomatic = true;
   #isBroken = false;
+  /** True if the event has just become a doubtful dead letter. */
+  #isHeld = false;
 
   constructor(
     follower: EventFollower,
@@ -114,12 +117,25 @@ export class EventAttempts implements AttemptedWork<boolean> {
   async untilHandled(): Promise<boolean> {
     while (!this.released) {
       try {
+        const discarding = this.#isDiscarded();
+        if (discarding && (await discarding)) return this.complete();
         if (await runAttempt(this.follower.runtime, this, GATES)) return true;
       } finally {
         this.#endExecution();
       }
     }
     return false;
+  }
+
+  #isDiscarded(): Promise<boolean> | false {
+    const { letter, stopping } = this.follower;
+    const wasHeld = this.#isHeld;
+    this.#isHeld = false;
+    const mayBeHeld = letter !== undefined && (wasHeld || this.effects.wasBegun());
+    if (!mayBeHeld) return false;
+    const read = async () =>
+      (await mayBeHeld) && letter.isDiscarded(this.#event, wasHeld, stopping);
+    return raceSignal(read(), stopping);
   }
 
   /** Ends the pause, and leaves the event's chain, which would refuse the handler again. */
@@ -173,7 +189,7 @@ export class EventAttempts implements AttemptedWork<boolean> {
     if (count?.deaths) void count.countDeath(false); // the event only waits until its next attempt
     metrics.handlerErrors.with({ topic: journal }).value++;
     this.#isBroken = outcome.error === scope.broken;
-    return { error: outcome.error, accident: !this.#isBroken };
+    return { error: outcome.error, accident: !this.#isBroken && !isDoubtful(outcome.error) };
   }
 
   lastFailure(): PastFailure | undefined {
@@ -212,6 +228,10 @@ export class EventAttempts implements AttemptedWork<boolean> {
     const { runtime, owner, stopping, letter, count } = this.follower;
     // No attempt can pass a refused send or a repeated key, and no operator reaches this follower.
     if (!letter && this.#isBroken) throw error;
+    if (letter && isDoubtful(error)) {
+      this.#isHeld = await raceSignal(letter.hold(this.#event, error), stopping);
+      if (this.#isHeld) return false;
+    }
     const isDeadly = count !== undefined && count.deaths >= MAX_DEATHS;
     const attempts = isDeadly ? count.deaths : this.#attempt++;
     if (letter) await raceSignal(letter.store(this.#event.sequence, error, attempts), stopping);

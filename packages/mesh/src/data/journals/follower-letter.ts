@@ -1,8 +1,10 @@
-import { withoutWords, type Journal, type MeshError } from "@plexus/core";
-import type { FailedWork } from "../../base/failed-work.ts";
+import { sleep, withoutWords, type Journal, type MeshError } from "@plexus/core";
+import { HELD_POLL_MS, type FailedWork } from "../../base/failed-work.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 
 const KEY = "position";
+
+type EventPlace = Readonly<Record<"sequence" | "index", number>>;
 
 /**
  * The one dead letter of a named follower or a stored projection, which says where it is stuck. Only the leader opens it, so that a retry
@@ -45,6 +47,24 @@ export class FollowerLetter {
     const error = this.#source.forgettable ? withoutWords(cause) : cause;
     const failure = { key: KEY, name: this.#title, about, ref: null, error, attempts };
     await this.#letters.store(failure).catch(() => undefined); // the connection is closed, and the next leader meets the same failure
+  }
+
+  /** Stores the letter of a doubtful event, which has one of its own. False if that is refused. */
+  async hold({ sequence, index }: EventPlace, cause: MeshError): Promise<boolean> {
+    const about = `${this.#title}, stuck at sequence ${sequence}`;
+    const error = this.#source.forgettable ? withoutWords(cause) : cause;
+    const key = `${sequence} ${index}`;
+    const failure = { key, name: this.#title, about, ref: null, error, attempts: 1 };
+    return (await this.#letters.hold(failure)) !== undefined;
+  }
+
+  /** Waits until a doubtful event's letter, if it has one, is decided. True if it is discarded. */
+  async isDiscarded(event: EventPlace, isHeld: boolean, signal: AbortSignal): Promise<boolean> {
+    for (let wasHeld = isHeld; ; wasHeld = true) {
+      const state = await this.#letters.stateOf(`${event.sequence} ${event.index}`, this.#title);
+      if (state !== "pending") return state === "none" && wasHeld;
+      await sleep(HELD_POLL_MS, signal);
+    }
   }
 
   /** Removes the letter in the background, because an event has been handled. */

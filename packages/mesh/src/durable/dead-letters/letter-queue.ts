@@ -1,5 +1,6 @@
 import { DEFAULT_TENANT, KINDS, type Envelope, type MeshError } from "@plexus/core";
 import { nowUs } from "../../base/clock.ts";
+import type { LetterState } from "../../base/failed-work.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import type { TaskLane } from "../../transport/tasks/task-lane.ts";
@@ -7,6 +8,7 @@ import { taskWithInput } from "../tasks/large-values.ts";
 import { resultFields, type Encodable, type FailedAttempt } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { storeLetter } from "./failure.ts";
+import { letterState } from "./held-letter.ts";
 import { RetryConsumer, type RetryTaker } from "./retry-consumer.ts";
 
 /** The task that stands for failed work in the dead letters. */
@@ -63,6 +65,10 @@ export class LetterQueue {
     const run = { owner: { services }, delivered: { data: bytes }, key: undefined };
     await blob?.keep();
     await unlessConflict(storeLetter(run, origin, error, history, more));
+  }
+
+  stateOf(id: string): Promise<LetterState> {
+    return letterState(this.#services, this.#lane, id);
   }
 
   /** Counts a final failure in the metric that the alert watches. */

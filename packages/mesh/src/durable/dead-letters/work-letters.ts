@@ -10,7 +10,7 @@ import {
   toMeshError,
   withRootCause,
 } from "@plexus/core";
-import type { FailedWork, Failure, WorkOwner } from "../../base/failed-work.ts";
+import type { FailedWork, Failure, LetterState, WorkOwner } from "../../base/failed-work.ts";
 import { isRefusal, logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { ContinuousPull } from "../../transport/pulling/continuous-pull.ts";
@@ -96,6 +96,26 @@ export class WorkLetters<Ref> implements FailedWork<Ref> {
       );
       return undefined;
     }
+  }
+
+  async hold(failure: Failure<Ref>): Promise<string | undefined> {
+    const { js, store } = this.#services;
+    // The result of an earlier retry would make a discarded letter look retried.
+    await this.#services.retryUntilDecided(async () => {
+      const id = this.#idOf(failure.key, failure.name);
+      const result = await store.result(id).catch(ignoring(isNoStream, "UNAUTHORIZED"));
+      if (result) await js.purge(store.results, result.subject, result.sequence);
+    });
+    return this.store(failure);
+  }
+
+  async stateOf(key: string, name: string): Promise<LetterState> {
+    if (!this.#isAllowed) return "none";
+    const read = () => this.#queue.stateOf(this.#idOf(key, name));
+    // Work whose letter may not be read is tried again, which loses nothing.
+    return (
+      (await this.#services.retryUntilDecided(read).catch(ignoring("UNAUTHORIZED"))) ?? "retried"
+    );
   }
 
   async drop(key: string, name: string): Promise<void> {

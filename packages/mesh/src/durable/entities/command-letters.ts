@@ -1,6 +1,8 @@
 import {
   KINDS,
+  MeshError,
   escapeKey,
+  isDoubtful,
   isOfOperation,
   keyBucket,
   onAbort,
@@ -8,7 +10,6 @@ import {
   withoutWords,
   type Envelope,
   type ErrorCode,
-  type MeshError,
 } from "@plexus/core";
 import { nowUs } from "../../base/clock.ts";
 import type { FailedWork } from "../../base/failed-work.ts";
@@ -56,17 +57,25 @@ export function isRejection(error: MeshError): boolean {
   return REJECTIONS.has(code) && !retryable && !isPassedOn;
 }
 
+/** An operator has yet to decide on a command's dead letter, or has discarded it. */
+interface Decision {
+  readonly is: "pending" | "discarded";
+  readonly cause: MeshError;
+}
+
 /** The dead letters of one host's durable commands. A letter has the stored command, and its retry stores that command again. */
 export class CommandLetters {
   readonly #host: PartitionContext;
-  readonly #letters: FailedWork<Uint8Array>;
+  /** The letter of a doubtful command has no copy, because the command itself stays open. */
+  readonly #letters: FailedWork<Uint8Array | null>;
 
   constructor(host: PartitionContext) {
     this.#host = host;
-    this.#letters = host.services.runtime.failedWork<Uint8Array>({
+    this.#letters = host.services.runtime.failedWork<Uint8Array | null>({
       kind: "command",
       owner: host.contract.name,
-      retry: (data, _signal, retryId) => unlessForgotten(this.#sendAgain(data, retryId)),
+      retry: async (data, _signal, retryId) =>
+        data && unlessForgotten(this.#sendAgain(data, retryId)),
     });
     onAbort(host.closed, () => this.#letters.close());
   }
@@ -75,20 +84,33 @@ export class CommandLetters {
     { key, name, command, data, envelope }: OpenCommand,
     cause: MeshError,
     attempts: number,
-  ): Promise<void> {
+  ): Promise<string | undefined> {
     const id = sendersId(command.id);
     const { forgettable } = this.#host.contract;
     const about = `command ${name} of key ${key}, id ${id}`;
     const error = forgettable ? withoutWords(cause) : cause;
+    const failure = { key: workKey(envelope), name, about, error, attempts };
+    if (isDoubtful(cause)) return this.#letters.hold({ ...failure, ref: null });
     const ref = forgettable ? await this.#encode(data, command.id) : data;
-    await this.#letters.store({
-      key: workKey(envelope),
-      name,
-      about,
-      ref,
-      error,
-      attempts,
-    });
+    return this.#letters.store({ ...failure, ref });
+  }
+
+  /** Reads whether a doubtful dead letter keeps a command from running. Most need no request. */
+  decision(open: OpenCommand): Promise<Decision | undefined> | undefined {
+    const { command, envelope, name, effects, postponed } = open;
+    const wasHeld = postponed !== undefined && isDoubtful(postponed.cause);
+    // A command that a retry has sent again arrives while that retry is still queued.
+    const mayBeHeld = wasHeld || (sendersId(command.id) === command.id && effects.wasBegun());
+    if (!mayBeHeld) return undefined;
+    const read = async (): Promise<Decision | undefined> => {
+      if (!(await mayBeHeld)) return undefined;
+      const state = await this.#letters.stateOf(workKey(envelope), name);
+      const text = "The command has a doubtful effect, and has become a dead letter.";
+      const cause = wasHeld ? postponed.cause : new MeshError("DOUBTFUL_EFFECT", text);
+      if (state === "pending") return { is: "pending", cause };
+      return state === "none" && wasHeld ? { is: "discarded", cause } : undefined;
+    };
+    return read();
   }
 
   async #sendAgain(data: Uint8Array, retryId: string): Promise<void> {

@@ -1,6 +1,6 @@
 import {
   countPause,
-  isParked,
+  isDoubtful,
   keptOf,
   patienceOf,
   commandRetry,
@@ -18,8 +18,8 @@ import {
   type AttemptFailure,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
+import { HELD_POLL_MS } from "../../base/failed-work.ts";
 import type { Outcome } from "../../data/partitions/record.ts";
-import { earlierHosts } from "../../runtime/attempts/parking.ts";
 import { giveWayToAbleOwner } from "./able-owner.ts";
 import type { ActiveKey, KeyContext } from "./active-key.ts";
 import { isRejection, type CommandLetters } from "./command-letters.ts";
@@ -64,7 +64,7 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
   readonly #admission: Admission | undefined;
   #attempt: number;
   #last: PastFailure | undefined;
-  /** Set if an operator has stopped the command's cascade. */
+  /** Set if an operator has stopped the command's cascade, or discarded its dead letter. */
   #stop: MeshError | undefined;
 
   constructor(run: Run, command: OpenCommand, admission: Admission | undefined) {
@@ -90,9 +90,13 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
   }
 
   async run(attempt: RunningAttempt): Promise<WorkOutcome | AttemptFailure | "left"> {
-    const { host, entity, partition, stopping } = this.#run.context;
+    const { host, entity, partition, stopping, letters } = this.#run.context;
     const { runtime } = host.services;
     const { key, name, postponed } = this.#command;
+    const deciding = letters.decision(this.#command);
+    const decision = deciding && (await deciding);
+    if (decision?.is === "pending") throw held(decision.cause, this.#attempt);
+    if (decision) return { error: (this.#stop = decision.cause), final: true };
     const startedMs = nowMs();
     const ended = runtime.metrics.work.running("command", entity);
     const outcome = await this.#run.handle(attempt, this.#attempt).finally(ended);
@@ -100,10 +104,7 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
     this.#stop = runtime.halts.stopCascade(this.#command.envelope);
     if (this.#stop) return { error: this.#stop, final: true };
     const { error } = outcome;
-    if (isParked(error)) {
-      for (const peer of earlierHosts(runtime, entity, name)) host.health.giveWay(peer);
-      return outcome;
-    }
+    if (isDoubtful(error)) return { error, final: true };
     // A failure uses up no attempt while the partition is about to leave a failing owner.
     if (host.failedAt({ key, partition }, name, error, startedMs))
       return sleep(LEAVING_PAUSE_MS, stopping).then(() => "left" as const);
@@ -158,7 +159,13 @@ export class StoredAttempts implements AttemptedWork<Outcome | undefined> {
   }
 
   async giveUp(error: MeshError): Promise<Outcome> {
-    await this.#run.context.letters.store(this.#command, error, this.#attempt);
+    const id = await this.#run.context.letters.store(this.#command, error, this.#attempt);
+    if (isDoubtful(error) && id !== undefined) throw held(error, this.#attempt);
     return this.#run.record({ error });
   }
+}
+
+/** Keeps a doubtful command first in its key's order, until an operator decides. */
+function held(cause: MeshError, attempt: number): Postponed {
+  return new Postponed({ attempt, delayMs: HELD_POLL_MS, cause, endWait: undefined });
 }

@@ -190,8 +190,9 @@ export class TaskMachine {
         if (this.#holdsKey(task) && task.state !== "waiting") this.#release(task);
         return;
       case "dead":
-        if (finding.successor === successor) return this.track(task.entry, this.#stored(task));
-        return this.#apply(["task", task.entry, { ...stored, successor: finding.successor }]);
+        if (finding.successor === successor) this.track(task.entry, this.#stored(task));
+        else this.#apply(["task", task.entry, { ...stored, successor: finding.successor }]);
+        return this.#tasks.set(finding.id, { ...this.#tasks.all.get(finding.id)!, isDead: true });
       case "corrected":
         return this.#corrected(task, { ...stored, id: finding.by }, finding.key);
       case "ended":
@@ -259,9 +260,10 @@ export class TaskMachine {
 
   #lookup(id: string): Lookup {
     const task = this.#tasks.all.get(id);
-    if (task === undefined || !this.#holdsKey(task)) return { id };
+    if (task === undefined || !this.#mayHoldKey(task)) return { id };
     const { successor } = this.#stored(task);
-    return { id, corrections: successor ? [editedTaskId(id), successor] : [editedTaskId(id)] };
+    const corrections = successor ? [editedTaskId(id), successor] : [editedTaskId(id)];
+    return { id, corrections, ...(!this.#rules.waitsForLetters && { onlyDoubtful: true }) };
   }
 
   /** False if the machine has decided on a task since it asked for a read. */
@@ -270,8 +272,12 @@ export class TaskMachine {
   }
 
   /** True if a task's key waits for its dead letter. */
-  #holdsKey(task: Entry): boolean {
-    return this.#rules.waitsForLetters && !isMalformed(this.#keyOf(task)) && !this.#isRewound(task);
+  #holdsKey(task: Tracked): boolean {
+    return (this.#rules.waitsForLetters || task.isDead === true) && this.#mayHoldKey(task);
+  }
+
+  #mayHoldKey(task: Entry): boolean {
+    return !isMalformed(this.#keyOf(task)) && !this.#isRewound(task);
   }
 
   /** True if a rewind has gone back over a task's events since the task was made. */
@@ -318,6 +324,8 @@ interface Tracked {
   readonly since: number;
   /** When a sweep is to look for a result even though the task is queued. */
   readonly overdueAt: number;
+  /** Set if this machine has found a dead letter that holds the key under its own rules. */
+  readonly isDead?: true;
 }
 
 /** The open tasks of a listener by their ids, with the number in each state. */

@@ -28,8 +28,10 @@ export interface Retry {
 /** A request to read one task at the broker. */
 export interface Lookup {
   readonly id: string;
-  /** Present if the key waits for the task's dead letter: the ids that a correction may have. */
+  /** Present if the key may wait for the task's dead letter: the ids that a correction may have. */
   readonly corrections?: readonly string[];
+  /** Set if the key waits only for a letter with the reason `DOUBTFUL_EFFECT`. */
+  readonly onlyDoubtful?: true;
 }
 
 /** The answer to a lookup. Only a lookup with `corrections` finds `dead` or `corrected`. */

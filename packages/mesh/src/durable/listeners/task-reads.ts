@@ -1,10 +1,10 @@
-import { mapConcurrently } from "@plexus/core";
+import { fromWireError, isDoubtful, mapConcurrently } from "@plexus/core";
 import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import { ifAllowed } from "../../runtime/if-allowed.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { AWAITS_TURN, addressOf, taskId } from "../../transport/tasks/task-lane.ts";
-import { successorId } from "../dead-letters/dead-letter.ts";
+import { successorId, summarize } from "../dead-letters/dead-letter.ts";
 import { findLetter } from "../dead-letters/dead-letters.ts";
 import { isForwarded } from "../tasks/host-query.ts";
 import { finalState, readResult } from "../tasks/message.ts";
@@ -53,7 +53,7 @@ export class TaskReads {
   }
 
   /** A failure or a retry may move the task during these reads, so they follow it on its way. */
-  async find({ id, corrections }: Lookup): Promise<Finding> {
+  async find({ id, corrections, onlyDoubtful }: Lookup): Promise<Finding> {
     const { tasks } = this.#subscription;
     const { queued, result, leftover } = await this.#locate(id);
     if (queued) return this.#open(id, queued);
@@ -61,9 +61,13 @@ export class TaskReads {
     // The canceler stores the result, so the key waits here for a service to end the handler.
     if (state === "canceled" && (await isForwarded(tasks.runtime, id))) return { id, is: "queued" };
     if (corrections === undefined || state === "completed") return { id, leftover, is: "ended" };
+    const error = result && ifReadable(() => fromWireError(readResult(result).value));
+    if (onlyDoubtful && error && !isDoubtful(error)) return { id, leftover, is: "ended" };
     if (tasks.runtime.link.clustered)
       await new HistoryEvidence(tasks.js, tasks.store.dead).assertMajority();
     const letter = await findLetter(tasks, id);
+    if (letter && onlyDoubtful && !isDoubtful({ code: summarize(letter).reason }))
+      return { id, leftover, is: "ended" };
     if (letter) return { id, leftover, is: "dead", successor: successorId(letter) };
     // A retry queues its task before it removes the last copy of the dead letter.
     const retried = await this.#locate(id);

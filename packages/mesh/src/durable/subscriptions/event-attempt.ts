@@ -2,7 +2,7 @@ import {
   concludeAttempt,
   decodeCopy,
   handlerOnWait,
-  isParked,
+  isDoubtful,
   runAttempt,
   toMeshError,
   type AttemptFailure,
@@ -20,6 +20,7 @@ import {
   type WorkFacts,
   type WorkOutcome,
 } from "@plexus/core";
+import { HELD_POLL_MS } from "../../base/failed-work.ts";
 import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import { eventSubject, readStored } from "../../messaging/topics/read-stored.ts";
 import type { NamedEventHandler } from "../../messaging/topics/stored-event.ts";
@@ -60,11 +61,8 @@ export interface Member {
 
 type Result = ReturnType<Gate<EventAttempt>>;
 
-/** A parked event goes round the members at this pace, so that it finds one of 0.9.0. */
-const PARKED_MS = 3_000;
-
 const GATES: Gates<EventAttempt> = {
-  claim: [loadHistory, readDeadLetter],
+  claim: [loadHistory, awaitOperator, readDeadLetter],
   prepare: [countDelivery, parse, obeyHalt],
 };
 
@@ -142,7 +140,7 @@ export class EventAttempt implements AttemptedWork {
     const { error } = outcome;
     if (this.scope.canceled) this.member.outcomes.handBack(this.event);
     else if (isOfHalt(error)) this.member.awaitResume(this.event, error);
-    else return failure(error, error === this.scope.broken && !isParked(error));
+    else return failure(error, error === this.scope.broken || isDoubtful(error));
     return "left";
   }
 
@@ -166,10 +164,6 @@ export class EventAttempt implements AttemptedWork {
     if (this.released) return endWait?.();
     const { refusals, delayMs } = next;
     member.failures.add(event, error, next);
-    if (isParked(error)) {
-      await event.note(1);
-      return member.outcomes.conclude(event, nakAfter(Math.min(delayMs, PARKED_MS)));
-    }
     await event.note();
     if (refusals) member.outcomes.postpone(event, delayMs);
     else member.outcomes.conclude(event, nakAfter(delayMs));
@@ -177,12 +171,29 @@ export class EventAttempt implements AttemptedWork {
 
   async giveUp(error: MeshError): Promise<void> {
     const { event, member } = this;
-    member.outcomes.conclude(event, await member.failures.giveUp(event, error));
+    const answer = await member.failures.giveUp(event, error);
+    if (event.isHeld) member.outcomes.postpone(event, HELD_POLL_MS);
+    else member.outcomes.conclude(event, answer);
   }
 }
 
 function loadHistory({ event }: EventAttempt): Result {
   return event.repeated ? event.load() : undefined;
+}
+
+/** Keeps an event's partition waiting while the event is a doubtful dead letter. */
+function awaitOperator({ event, member }: EventAttempt): Result {
+  const last = event.history.at(-1); // a retry of the letter may have replaced the event's note
+  const mayBeHeld = last ? isDoubtful(last) : event.effects.isUsed;
+  if (event.partition === RETRIES || !(event.isHeld || mayBeHeld)) return undefined;
+  return member.letters.stateOf(event).then((state) => {
+    if (state === "none" && !event.isHeld) return undefined;
+    if (event.state !== "running") return "left";
+    event.isHeld = true;
+    if (state === "pending") member.outcomes.postpone(event, HELD_POLL_MS);
+    else member.outcomes.conclude(event, ACK);
+    return "left";
+  });
 }
 
 function readDeadLetter(attempt: EventAttempt): Result {

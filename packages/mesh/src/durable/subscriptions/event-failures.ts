@@ -1,6 +1,7 @@
 import {
   MeshError,
   STREAM_FULL,
+  isDoubtful,
   isMeshError,
   patienceOf,
   resolveRetry,
@@ -108,10 +109,12 @@ export class EventFailures {
     }
     this.#givenUp++;
     metrics.givenUp.with({ topic: this.#topic.name, subscription: this.#subscription }).value++;
-    log.error(
-      { err: error, ...about, deadLetter },
-      "event given up: the subscription continues with the next one",
-    );
+    event.isHeld = isDoubtful(error) && deadLetter !== undefined && event.partition !== RETRIES;
+    if (event.isHeld) await event.note(1);
+    const next = event.isHeld
+      ? "its partition waits until the dead letter is retried or discarded"
+      : "the subscription continues with the next one";
+    log.error({ err: error, ...about, deadLetter }, `event given up: ${next}`);
     return ACK;
   }
 

@@ -1,5 +1,6 @@
 import { KINDS, decodePayload, encodePayload, type MeshError, type Topic } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
+import type { LetterState } from "../../base/failed-work.ts";
 import { eventSubject, readStored } from "../../messaging/topics/read-stored.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
@@ -46,6 +47,13 @@ export class EventLetters {
     await event.effects.write(() => this.#queue.store(id, task, error, event.history));
     this.#queue.count(error);
     return id;
+  }
+
+  /** Never rejects. A letter that this member has seen stays `pending` if it cannot be read. */
+  async stateOf(event: OpenEvent): Promise<LetterState> {
+    const read = async () => this.#queue.stateOf(await event.id());
+    const state = await this.#records.look(read, () => event.ended).catch(() => undefined);
+    return state ?? (event.isHeld ? "pending" : "none");
   }
 
   /** Decodes a retried dead letter. Resolves with undefined if the retry has already ended or was canceled. */

@@ -33,6 +33,8 @@ export class OpenEvent implements Waiting {
   readonly effects: PinnedEffects;
   readonly isStored = true;
   readonly isUncounted = false;
+  /** True if the event is a dead letter that holds up its partition until an operator decides. */
+  isHeld = false;
   /** Set while the event has a slot. */
   permit: Permit | undefined;
   /** False if the stored note says that this delivery does not count. */

@@ -37,6 +37,11 @@ export class PinnedEffects implements WorkEffects {
     return new AttemptEffects(this, scope, attempt);
   }
 
+  wasBegun(): Promise<boolean> | false {
+    if (!this.work.isInherited || this.isUsed) return false;
+    return this.hasRecords().catch(() => false); // the first effect reads again, and gets the error
+  }
+
   async hasRecords(): Promise<boolean> {
     const { records, work } = this;
     if (this.isUsed || !work.isStored) return this.isUsed;

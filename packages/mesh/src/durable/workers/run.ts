@@ -2,7 +2,6 @@ import {
   KINDS,
   MeshError,
   failureFacts,
-  isParked,
   runAttempt,
   type WorkOutcome,
   type Envelope,
@@ -24,7 +23,7 @@ import type { RunReport } from "../tasks/host-query.ts";
 import type { HeldRun, OwningWorker, TaskFate } from "../ownership/held-run.ts";
 import { TaskOwnership } from "../ownership/task-ownership.ts";
 import { handleGroup, type GroupPart } from "./group-parts.ts";
-import { passOnMisfit, passToUntried } from "../outcomes/misfit-record.ts";
+import { passOnMisfit } from "../outcomes/misfit-record.ts";
 import { TaskOutcome } from "../outcomes/outcome.ts";
 import {
   ASKED,
@@ -47,7 +46,6 @@ import { Slot, type Slots } from "./slot.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { SHARDS, parseShards } from "../../runtime/sends/question-shards.ts";
 import { personWaits } from "../../runtime/attempts/person-waits.ts";
-import { earlierHosts } from "../../runtime/attempts/parking.ts";
 import { keepResults } from "../../runtime/attempts/run-handler.ts";
 import { QUARANTINED } from "../../runtime/suspects/quarantine.ts";
 import { addressOf, type TaskAddress } from "../../transport/tasks/task-lane.ts";
@@ -295,15 +293,6 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
       const refusals = { postponed: before + 1, since: Date.now() };
       await this.postpone(error, { delayMs: 0, attempt: this.attempt, refusals });
       return true;
-    }
-    if (isParked(error)) {
-      const { agent, capability } = this.address;
-      const hosts = earlierHosts(this.owner.services.runtime, agent, capability);
-      return passToUntried(
-        this,
-        error,
-        hosts.map(({ id }) => id),
-      );
     }
     const { hasUnsafeWork = false, hasUnrecordedWork = false } = this.scope ?? {};
     if (!failureFacts(error).isMisfitRecord)

@@ -1,14 +1,13 @@
 import {
+  ambiguousName,
+  doubtfulEffect,
   isMeshError,
-  isParked,
-  parked,
   settledWithin,
   toMeshError,
   isThenable,
   type WorkOutcome,
 } from "@plexus/core";
 import { runInScope, type Scope } from "../handler-context.ts";
-import { markParked, parkedEffect } from "./parking.ts";
 
 type Ending = WorkOutcome | Promise<WorkOutcome>;
 
@@ -30,7 +29,7 @@ export function runHandler<Input, S extends Scope>(
     try {
       if (scope.canceled) throw scope.canceled;
       const ambiguous = ambiguousEffect(scope);
-      if (ambiguous !== undefined) throw parked(ambiguous);
+      if (ambiguous !== undefined) throw doubtfulEffect(ambiguous);
       const result = runInScope(scope, handler, input, scope);
       if (!isThenable(result)) return returned(scope, result);
       return wait(result).then(
@@ -53,7 +52,7 @@ export function keepResults(scope: Scope, thrown: unknown): Promise<unknown> | u
 }
 
 function ambiguousEffect({ loadedRecords }: Scope): string | undefined {
-  return loadedRecords?.length ? parkedEffect(loadedRecords) : undefined;
+  return loadedRecords?.length ? ambiguousName(loadedRecords) : undefined;
 }
 
 function returned(scope: Scope, value: unknown): Ending {
@@ -79,12 +78,6 @@ function threw(scope: Scope, thrown: unknown): Ending {
   scope.hasOutcome = true;
   if (!scope.canceled) scope.threw();
   const keeping = keepResults(scope, thrown);
-  const error = scope.broken ?? thrown;
-  // A task that only waits with a parked run gets no marker, because it must notice the run's end.
-  if (isParked(error) && (scope.broken || ambiguousEffect(scope)) && scope.resultRecords) {
-    const marking = markParked(scope.resultRecords, error.details.parked);
-    return settledWithin(Promise.allSettled([keeping, marking]), COPY_MS).then(outcome);
-  }
   return keeping ? keeping.then(outcome, outcome) : outcome();
 }
 

@@ -53,6 +53,8 @@ export interface ScopeEffects extends ResultRecords, Pick<TaskContext, "effect">
 export interface WorkEffects {
   /** True if an attempt may have recorded effects. */
   readonly isUsed: boolean;
+  /** True if another process has begun the work, and has recorded effects. */
+  wasBegun(): Promise<boolean> | false;
   begin(scope: EffectScope, attempt: EffectAttempt): ScopeEffects;
   /** Call it when the work has ended. @param waiting the other open work of its partition */
   unpin(waiting?: Iterable<{ readonly effects: WorkEffects }>): void;
