@@ -4,7 +4,7 @@ import { sourcesOf } from "./imports.ts";
 /** The folders that all parts of mesh import. */
 const MESH_BASE = [
   "runtime",
-  "runtime/attempts",
+  "runtime/executor",
   "runtime/control",
   "runtime/sends",
   "runtime/suspects",
@@ -43,6 +43,7 @@ export const FOLDERS: Record<string, Record<string, string[]>> = {
     pbft: ["wire"],
     loop: ["failures", "effects", "resilience", "media", "json", "base", "base/ambient"],
     media: ["json", "base"],
+    scope: ["failures", "effects", "wire", "base", "base/ambient"],
     effects: ["resilience", "contracts", "json", "outages", "wire", "base", "base/ambient"],
     shards: ["placement", "base"],
     placement: ["base"],
@@ -58,6 +59,7 @@ export const FOLDERS: Record<string, Record<string, string[]>> = {
   mesh: {
     replay: [
       ".",
+      "durable/entities",
       "durable/questions",
       "durable/releases",
       "api",
@@ -259,7 +261,7 @@ export const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     "durable/subscriptions": [
-      "durable/ownership",
+      "durable/flow",
       "durable/dead-letters",
       "durable/values",
       "durable/workers",
@@ -329,11 +331,10 @@ export const FOLDERS: Record<string, Record<string, string[]>> = {
     "observation/traces": MESH_BASE,
     "trust/identity": ["durable/tasks", ...MESH_BASE],
     "trust/audit": ["trust/identity", ...MESH_BASE],
-    "runtime/attempts": ["runtime", "runtime/suspects"],
+    "runtime/executor": ["runtime", "runtime/sends", "base"],
     "runtime/chains": ["runtime", "base", "runtime/control"],
     "runtime/parts": ["runtime", "base", "runtime/control"],
     runtime: [
-      "runtime/scope",
       "runtime/sends",
       "runtime/suspects",
       "transport/stores",
@@ -345,7 +346,6 @@ export const FOLDERS: Record<string, Record<string, string[]>> = {
       "transport/pulling",
       "transport/tasks",
     ],
-    "runtime/scope": ["runtime/sends", "base"],
     "runtime/sends": ["base"],
     "runtime/suspects": ["base"],
     "transport/backup": [

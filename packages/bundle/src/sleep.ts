@@ -2,7 +2,7 @@ import { currentWork, sleep as wait } from "@plexus/core";
 
 /**
  * Waits for a number of milliseconds. If the signal fires first, it rejects with the signal's reason, so a handler that is
- * canceled ends with the error that says why. A listener or a task that sleeps for 100 ms or more,
+ * canceled ends with the error that says why. Stored work that sleeps for 100 ms or more,
  * and then sends itself its next tick, does not count as a loop.
  *
  * @example
@@ -17,7 +17,7 @@ import { currentWork, sleep as wait } from "@plexus/core";
 export async function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   await wait(ms, signal);
   // Plexus's own backoffs use the plain timer, because a retry must not make a loop a tick.
-  // Only a task has a ledger. The sleep of a handler that it calls does not make a tick either.
+  // Only stored work ticks. The sleep of a handler that it calls does not make a tick either.
   const { handler } = currentWork();
-  if (handler?.ledger) handler.slept(ms);
+  if (handler?.execution) handler.slept(ms);
 }

@@ -400,7 +400,6 @@ export {
 } from "./base/ambient/work.ts";
 export {
   followers,
-  type Handler,
   type RunChild,
   type RunningRun,
   type RunningSpan,
@@ -417,7 +416,33 @@ export {
   outsideCallLimits,
   withinCallLimits,
   withinRequest,
-} from "./wire/stored-request.ts";
+} from "./scope/stored-request.ts";
+export {
+  FREE_HOPS,
+  Scope,
+  UNDECIDED,
+  type Handled,
+  type Renewal,
+  type ScopeTerms,
+} from "./scope/scope.ts";
+export type {
+  Ledger,
+  PersonWait,
+  RunningTask,
+  StoredExecution,
+  WaitEnd,
+} from "./scope/stored-execution.ts";
+export {
+  isSecret,
+  type Cipher,
+  type Comparison,
+  type FollowUp,
+  type KeptSend,
+  type Once,
+  type Send,
+  type SendOrigin,
+  type SendPlace,
+} from "./scope/follow-up.ts";
 export { omissible, type Omissible } from "./base/omissible.ts";
 export { unlimitedFetch } from "./base/unlimited-fetch.ts";
 export {
@@ -471,7 +496,7 @@ export { Identity } from "./trust/identity.ts";
 export { Rejection, type RejectionReason } from "./trust/rejection.ts";
 export { ReplayWindow } from "./trust/duplicates.ts";
 export { FIRST_STORED, firstStoredAt, firstStoredHeader, mayVouch } from "./trust/restored.ts";
-export { scopeOf } from "./trust/scope.ts";
+export { keyScopeOf } from "./trust/scope.ts";
 export { SEAL_BYTES } from "./trust/seal.ts";
 export { Sealer } from "./trust/sealer.ts";
 export { Verifier } from "./trust/verifier.ts";

@@ -70,7 +70,7 @@ export function beginCall(
   };
   const { client } = fleet;
   const endSpan = beginModelSpan(client, agent, group, groups.deployments, request.embed);
-  const [ledger, recordExpense] = [work.handler?.ledger, fleet.expenses?.()];
+  const [ledger, recordExpense] = [work.handler?.execution?.task?.ledger, fleet.expenses?.()];
   const logEnd = calls?.begin(work, agent, group.name, request, call.cost);
   return {
     call,

@@ -1,4 +1,4 @@
-import { allowedUntil, isIsolated, scopeOf, type Topic } from "@plexus/core";
+import { allowedUntil, isIsolated, keyScopeOf, type Topic } from "@plexus/core";
 import type { Mesh } from "./mesh.ts";
 import { askForbidden } from "./transport/connection/forbidden-subjects.ts";
 import type { BucketOptions } from "./data/state/bucket.ts";
@@ -27,7 +27,7 @@ export function frontOf(mesh: Mesh): Front {
   return {
     reaches(name) {
       const { trust } = session;
-      const scope = scopeOf({ kind: "agent", name });
+      const scope = keyScopeOf({ kind: "agent", name });
       return (
         !trust || allowedUntil(trust.directory, trust.principal.role, scope, "write") > Date.now()
       );

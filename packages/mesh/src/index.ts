@@ -172,7 +172,7 @@ export type {
   SentCommandHandle,
 } from "./durable/entities/client.ts";
 export type { CommandOptions } from "./durable/entities/command-route.ts";
-export type { EntityContext } from "./runtime/attempts/command-scope.ts";
+export type { EntityContext } from "./durable/entities/command-context.ts";
 export type { ShardInfo } from "./data/partitions/shards.ts";
 export { whatStops } from "./runtime/control/stopped-hosts.ts";
 export type { InstanceInfo, MembershipChange } from "./runtime/directory.ts";
@@ -252,6 +252,6 @@ export type { EffectResult } from "./replay/results.ts";
 export type { PastTask } from "./replay/past-tasks.ts";
 export { chainPlace } from "./runtime/chains/budget.ts";
 export { idOfSend } from "./runtime/send-once.ts";
-export type { Cipher } from "./runtime/sends/follow-up.ts";
+export type { Cipher } from "@plexus/core";
 export { changedSend } from "./runtime/sends/refused-send.ts";
 export { SendGroup, type SendEntry } from "./runtime/sends/send-group.ts";

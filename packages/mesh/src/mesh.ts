@@ -80,7 +80,6 @@ import { isolate, type IsolateOptions } from "./durable/isolation/isolate.ts";
 import type { PruneOptions, PruneReport, Retention } from "./retention/policy.ts";
 import { forget, type ForgetOptions, type ForgetReport } from "./trust/forgetting/forget.ts";
 import { idOfSend } from "./runtime/send-once.ts";
-import { scopeOf } from "./runtime/handler-context.ts";
 
 /**
  * Connects this process to a mesh. Without options, uses the broker in `PLEXUS_SERVERS`, or finds the broker of `plexus dev`.
@@ -241,7 +240,7 @@ export class Mesh implements AsyncDisposable {
 
   /** @internal The model budgets of the requests that the running handler serves. `@plexus/llm` reads them before each model call. */
   allowances(): Allowance[] {
-    return allowancesOf(scopeOf(currentWork()));
+    return allowancesOf(currentWork().request);
   }
 
   /** @internal */
@@ -251,7 +250,7 @@ export class Mesh implements AsyncDisposable {
 
   /** @internal The remaining time and abort signal of the running handler, which bound model calls. Undefined outside a handler. */
   handling(): { readonly leftMs: number; readonly signal: AbortSignal } | undefined {
-    const scope = scopeOf(currentWork());
+    const scope = currentWork().request;
     if (scope === undefined || scope.ended) return undefined;
     return { leftMs: scope.deadlineMs - nowMs(), signal: scope.signal };
   }

@@ -202,7 +202,7 @@ export class Session extends Features implements HostingContext {
       offers: undefined!,
       liveness: undefined!,
       personalKeys: undefined!,
-      workEffects: (work) => this.named.workEffects(work),
+      workRecords: (work) => this.named.workRecords(work),
       withdrawQuestions: (work, how) => this.withdrawQuestions(runtime, work, how),
       failedWork: (owner) => this.named.failedWork(owner),
       emitted: new EmittedEventPublisher(

@@ -3,11 +3,12 @@ import { consoleRole } from "@plexus/gateway";
 import type { Mesh } from "@plexus/mesh";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
 import { plexus } from "../../support/cli.ts";
 import { fired, gate, silent, upTo, useMeshes } from "../../support/mesh.ts";
 import { startSecured } from "../../support/secured.ts";
 import { sized } from "../../support/size.ts";
+import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
+import { cancelLinksOf } from "../../../packages/mesh/src/durable/tasks/cancel-links.ts";
 
 const meshes = useMeshes();
 const PATIENT = { timeout: 30_000 };
@@ -161,6 +162,10 @@ test("a cancel names the children that it leaves, at any depth", async () => {
   });
   const [parent, stranger] = [await submit("lead", "top"), await submit("measure", "stranger")];
   await counts(mesh).toMatchObject({ working: 6 });
+  // A child may start before its parent has stored that it waits for it.
+  const services = sessionOf(mesh).tasks.services(Yard.name);
+  for (const { id, capability } of await mesh.tasks.list())
+    if (capability === "lead") await expect.poll(() => cancelLinksOf(services, id)).toHaveLength(1);
   const { stdout, stderr } = await cli("task", "cancel", parent.id);
   expect(stdout).toBe(`canceled ${parent.id}\n`);
   const named = Array.from(stderr.matchAll(/plexus task cancel (\w+)/g), ([, id]) => id!);

@@ -6,13 +6,11 @@ import { startBroker, startModelServer } from "@plexus/testing";
 import { Command, END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { afterAll, expect, test, vi } from "vitest";
 import { z } from "zod";
-import type { TaskScope } from "../../../packages/mesh/src/durable/workers/scope.ts";
 import { plexus } from "../../support/cli.ts";
 import { silent } from "../../support/mesh.ts";
 import { deployment } from "../../support/models.ts";
 import { startSecured } from "../../support/secured.ts";
 import { Shop, openShop, refund } from "./shop.ts";
-import { scopeOf } from "../../../packages/mesh/src/runtime/handler-context.ts";
 
 const broker = await startBroker();
 afterAll(() => broker[Symbol.asyncDispose]());
@@ -140,7 +138,7 @@ test("a task's effects include those whose names only 0.9.0 allows", async () =>
     plan: (input) => input,
     async pay(input) {
       for (const name of ["@ada", "#7", "#reserved mail", "#follow-up log"])
-        await (scopeOf(currentWork()) as TaskScope).records.keepFirst(name, true);
+        await currentWork().execution!.records.keepFirst(name, true);
       return input;
     },
   });

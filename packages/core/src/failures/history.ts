@@ -17,6 +17,8 @@ export interface Refusals {
 /** The fields that a piece of work stores with a failure, besides its error. */
 export interface PastFailure extends Partial<Refusals> {
   readonly code?: string;
+  /** Present if a service was down, and the failure has used an attempt. */
+  readonly outage?: true | undefined;
   /** Present during a stated outage: the number of unclear failures in a row. */
   readonly strays?: number | undefined;
   /** Present if the work waits for a shared service. */

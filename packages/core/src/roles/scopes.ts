@@ -1,5 +1,5 @@
 import { PROTECTIONS, type Protection } from "../contracts/protection.ts";
-import { ACCESSES, scopeOf, type ScopeAccess } from "../trust/scope.ts";
+import { ACCESSES, keyScopeOf, type ScopeAccess } from "../trust/scope.ts";
 import { ONLY_SPENDS } from "./budgets.ts";
 import { STORES_LETTERS, failedWorkRecords } from "./failed-work.ts";
 import {
@@ -153,9 +153,9 @@ function needs(grant: Grant): Scopes {
 
 function scopeOfResource({ kind, name, durable }: Resource): string {
   if (kind === "graph" || kind === "assistant" || kind === "workspaces")
-    return scopeOf({ kind: "entity", name });
+    return keyScopeOf({ kind: "entity", name });
   const contract = { kind, name, durable };
-  return scopeOf(contract);
+  return keyScopeOf(contract);
 }
 
 function highest<T>(order: readonly T[], entries: readonly [string, T][]): Record<string, T> {

@@ -13,7 +13,7 @@ export const OTHER_TOPICS = `${TOPIC}>`;
 const ONE_TOKEN = `${TOPIC}?`;
 
 /** Names a contract's scope, the unit of keys and rights: `agent:risk`, `topic:fills.*`, `state:flags`. Entities count as agents. */
-export function scopeOf(contract: { readonly kind: string; readonly name: string }): string {
+export function keyScopeOf(contract: { readonly kind: string; readonly name: string }): string {
   const { kind, name } = contract;
   if (kind !== "topic") return `${kind === "entity" ? "agent" : kind}:${name}`;
   const pattern = topicPattern(contract as Topic);

@@ -22,7 +22,7 @@ export class Accounts {
     this.#bucket = budgetBucket(mesh);
   }
 
-  async scopeOf(caller: Caller): Promise<BudgetScope> {
+  async budgetScopeOf(caller: Caller): Promise<BudgetScope> {
     const { tenant, budget: ofRequest } = caller.identity;
     const budget = await this.#own(caller);
     if ((ofRequest?.usd ?? ofRequest?.tokens) !== undefined)

@@ -121,7 +121,7 @@ export class ModelGroups {
     const { call } = this.#edge.settings.limits;
     const { timeout = call } = this.#options.groups[group]!;
     return {
-      ...(await this.#accounts.scopeOf(caller)),
+      ...(await this.#accounts.budgetScopeOf(caller)),
       signal: signalOf(c),
       wait: this.#options.wait,
       timeout: Math.min(toMs(timeout), call, waitMs, caller.identity.budget?.time ?? Infinity),

@@ -37,7 +37,7 @@ export class Caller implements Disposable {
   /** True if the work was postponed before, and would be postponed again. */
   readonly isReturning = this.#returns && (this.work.repeat ?? this.#awaited) !== undefined;
   readonly #turn;
-  readonly #handlerPause = this.#scope?.pauseTimeout?.();
+  readonly #handlerPause = this.#scope?.execution?.pauseTimeout();
 
   /** @param service the name by which turns know the service */
   constructor(service: string, closing: AbortSignal) {

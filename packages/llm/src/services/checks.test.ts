@@ -6,13 +6,13 @@ import {
   patienceOf,
   resolveRetry,
   toMeshError,
-  type Handler,
+  type Scope,
 } from "@plexus/core";
 import { expect, test } from "vitest";
 import { localFleet } from "../base/local-fleet.ts";
 import { breaker } from "../guard.ts";
 
-const task = new Work({ onWait: ON_WAIT.submitted } as Handler);
+const task = new Work({ onWait: ON_WAIT.submitted } as Scope);
 
 /** Uses the service's one place, and returns the refusal of the next call. */
 async function refused(per: "8s" | "1h") {

@@ -13,7 +13,7 @@ import {
   turnKeepers,
   type AttemptedWork,
   type PastFailure,
-  type Handler,
+  type Scope,
   type RunningAttempt,
 } from "@plexus/core";
 import { seededRandom } from "@plexus/testing";
@@ -51,19 +51,18 @@ interface Job {
 
 /** The work of a job's attempt, as a mesh builds it for a task. */
 function workOf(job: Job, signal: AbortSignal, work: RunningAttempt): Work {
-  const handler: Partial<Handler> = {
+  const handler: Partial<Scope> = {
     onWait: ON_WAIT.submitted,
     agent: job.agent,
     tenant: job.tenant,
-    ...(job.last && { repeat: "again" }),
     signal,
-    runningAttempt: work,
+    execution: { running: work, repeat: job.last && "again", pauseTimeout() {} } as never,
     get timeLeftMs() {
       return job.deadlineAt - Date.now();
     },
     renew() {},
   };
-  return new Work(handler as Handler);
+  return new Work(handler as Scope);
 }
 
 afterEach(() => {

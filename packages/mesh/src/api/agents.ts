@@ -3,17 +3,18 @@ import {
   quote,
   raceSignal,
   toMs,
+  isSecret,
   type Agent,
   type Duration,
   type Entity,
   type State,
+  type Cipher,
 } from "@plexus/core";
 import type { Access } from "../access.ts";
 import { openStream } from "../messaging/calls/client.ts";
 import type { CallOptions } from "../messaging/calls/route.ts";
 import type { MeshStream, StreamOptions } from "../messaging/calls/stream-call.ts";
 import { callOnce, sendOfCall } from "../messaging/calls/unary-call.ts";
-import { isSecret, type Cipher } from "../runtime/sends/follow-up.ts";
 import { isConfidential } from "../runtime/trust.ts";
 import type { FigurePeriod } from "../base/metrics/tally.ts";
 import type { MeshFigures } from "../observation/figures/figures.ts";

@@ -10,6 +10,7 @@ import {
   type ApprovalRequest,
   type Duration,
   type Work,
+  type PersonWait,
 } from "@plexus/core";
 import type { GraphMesh } from "@plexus/workflow/questions";
 import { MAX_BYTES } from "../durable/questions/checks.ts";
@@ -25,11 +26,11 @@ import type {
   QuestionRule,
 } from "../durable/questions/question.ts";
 import type { Show } from "../durable/questions/reader.ts";
-import { askerOf, type PersonWait } from "../runtime/attempts/person-waits.ts";
+import { askerOf } from "../runtime/executor/person-waits.ts";
 import { newId } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
 import { checkApproverRight } from "../trust/roles/declared-rights.ts";
-import { ledgerOf, scopeOf } from "../runtime/handler-context.ts";
+import { ledgerOf } from "../runtime/handler-context.ts";
 
 type Abortable = Pick<AskOptions, "signal">;
 type Terms = Pick<PersonWait, "hasOwnSignal">;
@@ -70,15 +71,16 @@ export class MeshQuestions {
     options.signal?.throwIfAborted();
     const asker = askerOf(work);
     asker?.execution.signal.throwIfAborted();
-    const task = asker?.scope?.executesTask ? asker.scope : undefined;
+    const task = asker?.scope && work.task?.isHeld ? work.task : undefined;
     const dependent = asker && {
       work: asker.id,
       run: asker.run,
-      agent: task?.agent,
-      attempt: task?.attemptNumber,
+      agent: task && work.request?.agent,
+      attempt: task && work.execution?.attempt,
       nonce: newId(),
     };
-    const isFoundAgain = options.key !== undefined || asker?.scope?.once !== undefined;
+    const isFoundAgain =
+      options.key !== undefined || (asker?.scope && work.task?.once) !== undefined;
     let isIgnored = false;
     asker?.execution.workEnd.listen((how) => {
       isIgnored = how === "has ended" && !asker.execution.signal.aborted;
@@ -129,11 +131,10 @@ export class MeshQuestions {
       );
       return ledgerOf(work)?.shards.during(posted) ?? posted;
     };
-    const scope = scopeOf(work);
-    const once = scope?.once;
+    const once = work.task?.once;
     if (options.key !== undefined) return post(options);
     if (once === undefined) {
-      scope?.noteUnrecorded();
+      work.execution?.noteUnrecorded();
       return post(options);
     }
     // The content is part of the target, so that an answer never counts for a question with other words.
@@ -199,7 +200,7 @@ export class MeshQuestions {
       const work = currentWork();
       const keyed = { ...asking, key: `${key} ${fingerprint(request)}`, signal };
       // A tool loop calls this in an effect that has this key, and always passes a signal.
-      const isWholeEffect = scopeOf(work)?.effectKey === key;
+      const isWholeEffect = work.request?.effectKeys[0] === key;
       const terms = isWholeEffect ? { hasOwnSignal: false } : termsOf(work, keyed);
       try {
         const ask = () => this.#ask(work, request, keyed, terms);
@@ -321,8 +322,7 @@ function logged<T>(
   options: AskOptions,
   start: () => Promise<T>,
 ) {
-  const scope = scopeOf(work);
-  const personal = (options.about ?? scope?.about) !== undefined;
+  const personal = (options.about ?? work.task?.about) !== undefined;
   const send = { name, target: String(options.to ?? ""), value, personal, secret: personal };
-  return scope?.logged?.(send, start) ?? start();
+  return work.task?.logged(send, start) ?? start();
 }

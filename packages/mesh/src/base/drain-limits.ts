@@ -9,7 +9,11 @@ export interface DrainLimits {
   readonly effectsMs: number;
 }
 
-const DEFAULT_LIMITS: DrainLimits = { workMs: 30_000, effectsMs: 5 * 60_000 };
+/** Tests lower them. */
+export const DEFAULT_LIMITS: DrainLimits = { workMs: 30_000, effectsMs: 5 * 60_000 };
+
+/** The least time for which work keeps its key while its canceled handler still runs. Tests lower it. */
+export const keyHold = { ms: 10_000 };
 
 /** Converts a host's `drainTimeout` option to limits. An explicit timeout applies to both limits. */
 export function drainLimits(drainTimeout: Duration | undefined): DrainLimits {

@@ -6,8 +6,6 @@ import { traceIdOf } from "@plexus/core";
 const SAMPLED = "03";
 /** Trace flags: recorded without contents or error messages, because the trace is about a person who may be forgotten. */
 export const DISCREET = "83";
-/** Trace flags: each process decides from the trace id whether to record the trace. */
-export const UNDECIDED = "01";
 /** Trace flags: a caller or an SDK has decided not to record the trace. */
 const UNSAMPLED = "00";
 

@@ -8,9 +8,10 @@ import {
 } from "@plexus/core";
 import type { Context } from "../base/context.ts";
 import type { TaskHandle } from "../durable/tasks/handle.ts";
-import type { TaskScope } from "../durable/workers/scope.ts";
 import type { Mesh } from "../mesh.ts";
-import type { ReplayScope } from "./replay-scope.ts";
+import { TaskHandler } from "../durable/workers/task-handler.ts";
+import { ReplayedTask } from "./replayed-task.ts";
+import { DurableContext, type CapabilityContext } from "../messaging/calls/capability-context.ts";
 
 /** The host of a built-in handler such as `forward`, which needs more than its context. */
 export interface HandlerHost {
@@ -44,24 +45,27 @@ export interface HandlerHost {
 
 /** Describes where the handler with this context runs. */
 export function hostOf(context: Context): HandlerHost {
-  const scope = context as Partial<TaskScope> & Partial<Pick<ReplayScope, "stopped">>;
+  const { scope, hosted } = context as Partial<CapabilityContext>;
+  const execution = scope?.execution;
+  const task = execution?.task;
+  const handler = task instanceof TaskHandler ? task : undefined;
   return {
-    mesh: scope.hosted?.mesh as Mesh | undefined,
-    capability: scope.hosted?.capability,
-    agent: scope.agent,
-    contract: scope.hosted?.contract,
-    attempt: scope.attemptNumber ?? 1,
-    traceparent: scope.traceparent,
-    abandoned: scope.stopped?.promise,
-    isTask: scope.executesTask === true,
-    keepUntil: (ended) => scope.keepUntil?.(ended),
-    earlier: async () => (await scope.records?.earlier()) ?? [],
-    loaded: scope.loadedRecords ?? [],
-    keep: (name, value) => scope.resultRecords?.keepFirst(name, value),
-    beginWork: () => scope.beginSend?.(),
-    awaitChild: (child) => scope.awaitChild?.(child) ?? child.result(),
+    mesh: hosted?.mesh as Mesh | undefined,
+    capability: hosted?.capability,
+    agent: scope?.agent,
+    contract: hosted?.contract,
+    attempt: execution?.attempt ?? 1,
+    traceparent: scope?.traceparent,
+    abandoned: task instanceof ReplayedTask ? task.stopped.promise : undefined,
+    isTask: task?.isHeld === true,
+    keepUntil: (ended) => handler?.keepUntil(ended),
+    earlier: async () => (await handler?.execution.records.earlier()) ?? [],
+    loaded: execution?.records.loaded ?? [],
+    keep: (name, value) => execution?.records.keepFirst(name, value),
+    beginWork: () => execution?.beginSend(),
+    awaitChild: (child) => handler?.awaitChild(child) ?? child.result(),
     sleep(...given) {
-      if (scope.sleep) return scope.sleep(...given);
+      if (context instanceof DurableContext) return context.sleep(...given);
       throw new MeshError("INVALID_INPUT", "Only a durable capability can sleep.");
     },
   };

@@ -14,14 +14,13 @@ import { z } from "zod";
 import type { ConnectOptions } from "../connect-options.ts";
 import { invalidOutput } from "../messaging/calls/handler-success.ts";
 import type { Served } from "../messaging/calls/served-call.ts";
-import { runHandler } from "../runtime/attempts/run-handler.ts";
 import { sessionOf } from "../session-of.ts";
 import type { Session } from "../session.ts";
 import { DroppedCreation } from "../transport/connection/read-only.ts";
 import { ending, type Execution } from "./actions.ts";
 import { PastTasks, type PastTask } from "./past-tasks.ts";
 import { CLOSE_MS, ReplayMesh, cannotSend } from "./replay-mesh.ts";
-import { ReplayScope, type Rerun } from "./replay-scope.ts";
+import { FinishedTask, type Rerun } from "./finished-task.ts";
 
 type Listener = Pick<Served, "name" | "contract" | "capability" | "handler" | "mesh">;
 
@@ -82,26 +81,25 @@ export class ListenerReplay implements AsyncDisposable {
   }
 
   async execute(task: PastTask, rerun: Rerun, timeout: Duration): Promise<Execution> {
-    const scope = new ReplayScope(this.#session.requireOpen(), task, rerun);
-    scope.hosted = this.#listener;
+    const replayed = new FinishedTask(this.#session.requireOpen(), this.#listener, task, rerun);
     const startedAt = Date.now();
     const timer = setTimeout(
-      () => void scope.stop("the handler did not end within --timeout"),
+      () => void replayed.stop("the handler did not end within --timeout"),
       toMs(timeout),
     );
     try {
-      const end = await Promise.race([scope.stopped.promise, this.#handle(task, scope)]);
+      const end = await Promise.race([replayed.stopped.promise, this.#handle(task, replayed)]);
       const seen = {
-        results: scope.results.list(),
-        states: [...scope.states],
+        results: replayed.results.list(),
+        states: [...replayed.states],
         startedAt,
         endedAt: Date.now(),
       };
-      if (typeof end === "string") return { actions: [...scope.actions], stopped: end, ...seen };
-      return { ...ending(scope.actions, end, scope.takeEmitted()), ...seen };
+      if (typeof end === "string") return { actions: [...replayed.actions], stopped: end, ...seen };
+      return { ...ending(replayed.actions, end, replayed.context.takeEmitted()), ...seen };
     } finally {
       clearTimeout(timer);
-      scope.ended = true;
+      replayed.execution.scope.end();
     }
   }
 
@@ -109,25 +107,26 @@ export class ListenerReplay implements AsyncDisposable {
     await settledWithin(this.#session.close(), CLOSE_MS);
   }
 
-  async #handle(task: PastTask, scope: ReplayScope): Promise<WorkOutcome> {
+  async #handle(task: PastTask, replayed: FinishedTask): Promise<WorkOutcome> {
     const { capability, handler } = this.#listener;
     const repeated = ambiguousName(task.records);
-    if (repeated) return scope.stop(`it has repeated ${quote(repeated)} without a key`);
+    if (repeated) return replayed.stop(`it has repeated ${quote(repeated)} without a key`);
     const gathers = Boolean(capability.on?.gather);
-    if (!gathers && task.events.length > 1) return scope.stop("the listener no longer gathers");
+    if (!gathers && task.events.length > 1) return replayed.stop("the listener no longer gathers");
     // Each execution gets a copy, because a handler may change its input.
     const values = task.events.map(({ value }) => structuredClone(value));
     const input = validate(capability.input, gathers ? values : values[0]);
     if (!input.success)
       return { error: new MeshError("INVALID_INPUT", z.prettifyError(input.error)) };
-    const outcome = await runHandler(scope, handler, input.data);
+    const outcome = await replayed.execution.run(handler, input.data, replayed.context);
     if ("value" in outcome) {
       const error = invalidOutput(this.#listener, outcome.value);
       return error ? { error } : outcome;
     }
     // These errors are about today's mesh and this process's role, and say nothing of the handler.
     const { error } = outcome;
-    if (error.cause instanceof DroppedCreation) return scope.stop(cannotSend(error.cause.subject));
-    return isTransient(error, "NO_AGENT", "UNAUTHORIZED") ? scope.stop(error.message) : outcome;
+    if (error.cause instanceof DroppedCreation)
+      return replayed.stop(cannotSend(error.cause.subject));
+    return isTransient(error, "NO_AGENT", "UNAUTHORIZED") ? replayed.stop(error.message) : outcome;
   }
 }

@@ -27,13 +27,12 @@ import { HISTORY, parseHistory } from "../durable/tasks/message.ts";
 import { EffectRecords } from "../durable/workers/effect-records.ts";
 import { emittedIn } from "../durable/workers/task-outbox.ts";
 import { invalidOutput } from "../messaging/calls/handler-success.ts";
-import type { AnyHandler, Served } from "../messaging/calls/served-call.ts";
-import { runHandler } from "../runtime/attempts/run-handler.ts";
+import type { Served } from "../messaging/calls/served-call.ts";
 import { assertSameIsolation } from "../runtime/isolation.ts";
 import { sessionOf } from "../session-of.ts";
 import type { Session } from "../session.ts";
 import { DroppedCreation } from "../transport/connection/read-only.ts";
-import { OpenScope } from "./open-scope.ts";
+import { OpenTask } from "./open-task.ts";
 import { pretendInbox } from "./pretended-inbox.ts";
 import { CONTINUES, hasCaughtUp, judge, type OpenVerdict, type Waits } from "./open-verdict.ts";
 import { CLOSE_MS, ReplayMesh, type Hosting } from "./replay-mesh.ts";
@@ -194,19 +193,14 @@ class Trials {
     if (emittedIn(records)) return CONTINUES; // its handler has ended
     if (records.some((one) => one.name === RECORDS.inParts || one.name === RECORDS.stopped))
       return { verdict: "unjudged", why: "Its group of events is handled in parts." };
-    const scope = new OpenScope(this.#session, task, records);
-    scope.agent = contract.name;
-    scope.hosted = { contract, capability: contract.capabilities[name]!, mesh: this.#mesh };
+    const capability = contract.capabilities[name]!;
+    const hosted = { contract, capability, mesh: this.#mesh };
+    const tried = new OpenTask(this.#session, hosted, task, records);
     try {
-      return await this.#run(
-        scope,
-        { name, capability: contract.capabilities[name]!, handler },
-        task,
-        waits,
-      );
+      return await this.#run(tried, { name, capability, handler }, task, waits);
     } finally {
-      scope.ended = true;
-      scope.stopped.resolve();
+      tried.execution.scope.end();
+      tried.stopped.resolve();
     }
   }
 
@@ -218,21 +212,12 @@ class Trials {
     return { children: all.filter((link) => link.startsWith("child-")), questions, open };
   }
 
-  async #run(
-    scope: OpenScope,
-    taker: Taker,
-    task: FittingTask,
-    waits: Waits,
-  ): Promise<OpenVerdict> {
-    const { capability, handler } = taker;
-    const listener: AnyHandler = (input) => scope.asListener(() => handler(input, scope));
-    const running = Promise.resolve(
-      runHandler(scope, capability.on ? listener : handler, task.input),
-    );
+  async #run(tried: OpenTask, taker: Taker, task: FittingTask, waits: Waits): Promise<OpenVerdict> {
+    const running = Promise.resolve(tried.execution.run(taker.handler, task.input, tried.context));
     const untilMs = nowMs() + toMs(this.#options.timeout);
     const isAtRest = () => {
-      if (scope.stops.length === 0) return false;
-      return hasCaughtUp(scope, waits) || scope.quietMs > QUIET_MS;
+      if (tried.stops.length === 0) return false;
+      return hasCaughtUp(tried, waits) || tried.quietMs > QUIET_MS;
     };
     let outcome: WorkOutcome | undefined;
     do {
@@ -241,9 +226,9 @@ class Trials {
         return { verdict: "unjudged", why: "The handler did not come to a wait within --timeout." };
       outcome = await Promise.race([running, sleep(LOOK_MS, undefined)]);
     } while (outcome === undefined && !isAtRest());
-    const error = scope.broken ?? (outcome && errorOf(taker, outcome));
+    const error = tried.execution.broken ?? (outcome && errorOf(taker, outcome));
     if (error) return judgeError(error, task);
-    return judge(scope, waits);
+    return judge(tried, waits);
   }
 }
 

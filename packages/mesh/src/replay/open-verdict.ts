@@ -1,6 +1,6 @@
 import { quote } from "@plexus/core";
 import type { CancelLink } from "../durable/tasks/cancel-links.ts";
-import type { OpenScope, Stop } from "./open-scope.ts";
+import type { OpenTask, Stop } from "./open-task.ts";
 
 /** The verdict on one open task or event under the new code. */
 export type OpenVerdict =
@@ -19,17 +19,17 @@ export interface Waits {
 export const CONTINUES: OpenVerdict = { verdict: "continues" };
 
 /** True once the handler has come to all that the task has recorded or waits for. */
-export function hasCaughtUp(scope: OpenScope, { open, children }: Waits): boolean {
-  const hasLinks = [...open, ...children].every((link) => scope.followed.has(link));
-  const waitsAsBefore = hasLinks || scope.stops.some(({ at }) => at === "approval");
-  return waitsAsBefore && scope.unreached.length === 0;
+export function hasCaughtUp(task: OpenTask, { open, children }: Waits): boolean {
+  const hasLinks = [...open, ...children].every((link) => task.followed.has(link));
+  const waitsAsBefore = hasLinks || task.stops.some(({ at }) => at === "approval");
+  return waitsAsBefore && task.unreached.length === 0;
 }
 
 /** Judges a handler that has returned or has come to rest. */
-export function judge(scope: OpenScope, waits: Waits): OpenVerdict {
-  const { stops, unreached } = scope;
+export function judge(task: OpenTask, waits: Waits): OpenVerdict {
+  const { stops, unreached } = task;
   const has = (kind: Stop["at"]) => stops.some(({ at }) => at === kind);
-  const lacks = (links: readonly CancelLink[]) => links.some((link) => !scope.followed.has(link));
+  const lacks = (links: readonly CancelLink[]) => links.some((link) => !task.followed.has(link));
   const obstacle = stops.map(obstacleIn).find((text) => text !== undefined);
 
   const rekeyed = unreached.find((name) =>
@@ -53,7 +53,7 @@ export function judge(scope: OpenScope, waits: Waits): OpenVerdict {
       };
     return { verdict: "fails", why: `The handler no longer reaches ${effect}.` };
   }
-  const missesEarlierSend = scope.skipsSends || lacks(waits.children);
+  const missesEarlierSend = task.skipsSends || lacks(waits.children);
   if (has("send") && missesEarlierSend) {
     const why = `Before the handler reaches what the task has sent, ${obstacle}. If a key or an id has changed, it is sent twice.`;
     return { verdict: "unjudged", why };

@@ -1,7 +1,6 @@
 import { currentWork } from "@plexus/core";
 import type { Note, Notes } from "../durable/questions/notes.ts";
-import { OpenScope } from "./open-scope.ts";
-import { scopeOf } from "../runtime/handler-context.ts";
+import { OpenTask } from "./open-task.ts";
 
 /**
  * Lets the handlers that are tried on open work use the real inbox, whose rules then decide about
@@ -45,7 +44,7 @@ function isOpen(note: Note | undefined): boolean {
   return note?.asked !== undefined && !note.closed;
 }
 
-function tried(): OpenScope | undefined {
-  const scope = scopeOf(currentWork());
-  return scope instanceof OpenScope ? scope : undefined;
+function tried(): OpenTask | undefined {
+  const { task } = currentWork();
+  return task instanceof OpenTask ? task : undefined;
 }

@@ -20,11 +20,10 @@ import { isForeign, keyedId, tenantsId } from "../durable/tasks/keyed-task.ts";
 import type { SubmitOptions } from "../durable/tasks/submit-options.ts";
 import { Mesh, REPLAY_MESH } from "../mesh.ts";
 import type { AnyHandler } from "../messaging/calls/served-call.ts";
-import { scopeOf } from "../runtime/handler-context.ts";
 import { Session } from "../session.ts";
 import { dropWrites } from "../transport/connection/read-only.ts";
-import { OpenScope } from "./open-scope.ts";
-import { ReplayScope } from "./replay-scope.ts";
+import { OpenTask } from "./open-task.ts";
+import { FinishedTask } from "./finished-task.ts";
 
 export interface Hosting {
   readonly contract: Agent;
@@ -189,14 +188,14 @@ export class ReplayMesh extends Mesh {
   ): Promise<never> {
     const [contract, name, input, options] = given as [Agent, string, unknown, SubmitOptions?];
     const work = currentWork();
-    const scope = scopeOf(work);
+    const { task } = work;
     let child: TaskHandle | undefined;
-    if (scope instanceof OpenScope && !scope.once && options?.key !== undefined) {
+    if (task instanceof OpenTask && !task.once && options?.key !== undefined) {
       const tasks = this.#session.tasks.of(contract.name);
       const tenant = options.tenant ?? work.tenant;
       const plainId = keyedId(contract.name, name, options.key);
       for (const id of [plainId, tenantsId(plainId, tenant)]) {
-        const queued = await scope.reading(tasks.services.store.queued(id));
+        const queued = await task.reading(tasks.services.store.queued(id));
         if (queued && !isForeign({ queued }, tenant))
           child = tasks.open(id, contract.capabilities[name]);
       }
@@ -214,8 +213,8 @@ export class ReplayMesh extends Mesh {
       );
     return {
       get(key, options) {
-        const scope = scopeOf(currentWork());
-        if (scope instanceof ReplayScope) scope.states.add(contract.name);
+        const { task } = currentWork();
+        if (task instanceof FinishedTask) task.states.add(contract.name);
         return state.get(key, { ...options, consistency: "leader" });
       },
       keys: refused("keys"),
@@ -223,7 +222,7 @@ export class ReplayMesh extends Mesh {
       set: refused("set"),
       compareAndSwap: refused("compareAndSwap"),
       update(key, change, options) {
-        const records = scopeOf(currentWork())?.loadedRecords ?? [];
+        const records = currentWork().execution?.records.loaded ?? [];
         const id = options?.id;
         const isDone = id !== undefined && wasUpdated(records, { state: contract.name, key, id });
         return isDone ? state.update(key, change, options) : refused("update")();
@@ -242,9 +241,9 @@ export class ReplayMesh extends Mesh {
 
   /** Ends the running event, or the whole replay if the program is still loading. Never settles. */
   #stop(inHandler: string, inProgram: string): Promise<never> {
-    const scope = scopeOf(currentWork());
-    if (scope instanceof ReplayScope) return scope.stop(inHandler);
-    if (scope instanceof OpenScope) return scope.stop({ at: "send", why: inHandler });
+    const { task } = currentWork();
+    if (task instanceof FinishedTask) return task.stop(inHandler);
+    if (task instanceof OpenTask) return task.stop({ at: "send", why: inHandler });
     if (!this.#loading.getStore()) return new Promise(() => {});
     if (this.#agent === undefined && this.#hosted.length > 0) this.stoppedAt ??= inProgram;
     else {

@@ -1,5 +1,4 @@
 import {
-  Effects,
   asRecorded,
   canceledError,
   encodeEffectResult,
@@ -8,17 +7,18 @@ import {
   nextAttempt,
   onAbort,
   toMeshError,
+  ON_WAIT,
   type AttemptFailure,
-  type EffectKey,
-  type EffectOptions,
   type EffectRecord,
   type NewEffect,
   type PastFailure,
   type Patience,
   type RecordOrigin,
+  type Handled,
 } from "@plexus/core";
 import { createLogger } from "../base/log.ts";
-import type { Handled, Scope } from "../runtime/handler-context.ts";
+import { Execution } from "../runtime/executor/execution.ts";
+import { memoryRecords } from "./memory-records.ts";
 
 /** The settings that all executions of one piece of work in a test share. */
 export interface TestWork {
@@ -51,37 +51,33 @@ export class TestAttempt {
   readonly log = createLogger({ client: SENDER });
   readonly work: TestWork;
   readonly past: Past;
-  readonly effects: Effects;
+  readonly execution: Execution;
   readonly #added: EffectRecord[] = [];
 
   constructor(work: TestWork, past: Past) {
     this.work = work;
     this.past = past;
-    this.effects = new Effects({
+    const records = memoryRecords({
       earlier: () => past.records,
-      copy: asRecorded,
       write: async (name, value) => this.#added.push(recordOf(name, value)),
+      carryOut: (effect) => this.#carryOut(effect),
     });
-  }
-
-  /** Cancels the scope when the test's signal fires. */
-  cancels(scope: Scope): void {
-    const { signal } = this.work;
-    const cancel = () => scope.cancel(canceledError("The test has canceled the task."));
-    onAbort(signal, cancel);
+    const spec = {
+      message: work.handled,
+      agent: undefined,
+      onWait: ON_WAIT.submitted,
+      timing: undefined,
+      mayBeLast: true,
+      sends: undefined,
+      records: () => records,
+    };
+    const { scope } = (this.execution = new Execution(spec, { attempt: past.attempt }));
+    onAbort(work.signal, () => scope.cancel(canceledError("The test has canceled the task.")));
   }
 
   /** Throws an error that would fail the work even if its handler has caught it. */
   assertSound(): void {
-    if (this.effects.broken) throw this.effects.broken;
-  }
-
-  effect<T>(
-    key: EffectKey | string,
-    run: (key: string) => T | Promise<T>,
-    options?: EffectOptions,
-  ): Promise<T> {
-    return this.effects.effect(key, run, (one) => this.#carryOut(one), options);
+    if (this.execution.broken) throw this.execution.broken;
   }
 
   /** Returns the execution that follows. Throws the handler's error if the work is given up. */

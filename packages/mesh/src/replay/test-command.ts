@@ -1,13 +1,6 @@
-import {
-  MeshError,
-  ON_WAIT,
-  quote,
-  type EffectKey,
-  type EffectOptions,
-  type Entity,
-} from "@plexus/core";
+import { MeshError, quote, type Entity } from "@plexus/core";
 import type { z } from "zod";
-import { CommandScope, type EntityContext } from "../runtime/attempts/command-scope.ts";
+import { CommandContext, type EntityContext } from "../durable/entities/command-context.ts";
 import type { TestAttempt } from "./test-attempt.ts";
 
 /** The context of a durable command's handler in a unit test. */
@@ -20,21 +13,17 @@ export interface TestEntityContext<E extends Entity = Entity> extends EntityCont
 
 type Start = Pick<EntityContext, "key" | "version" | "state">;
 
-/** A command's scope that keeps its records in memory. */
-export class TestCommandScope extends CommandScope implements TestEntityContext {
+/** A command's context that keeps its records in memory. */
+export class TestCommandContext extends CommandContext implements TestEntityContext {
   readonly #entity: Entity;
   readonly #start: Start;
   readonly #attempt: TestAttempt;
 
   constructor(entity: Entity, start: Start, attempt: TestAttempt) {
-    const { handled } = attempt.work;
-    super(entity, start, handled.id, handled, Infinity, attempt.log);
-    this.onWait = ON_WAIT.submitted;
+    super(attempt.execution.scope, attempt.log, entity, start);
     this.#entity = entity;
     this.#start = start;
     this.#attempt = attempt;
-    this.keyed = attempt.effects;
-    attempt.cancels(this);
   }
 
   emitted(event: string): unknown[] {
@@ -46,13 +35,5 @@ export class TestCommandScope extends CommandScope implements TestEntityContext 
   }
 
   readonly retry = (error?: unknown): TestEntityContext =>
-    new TestCommandScope(this.#entity, this.#start, this.#attempt.next(error));
-
-  override effect<T>(
-    key: EffectKey | string,
-    run: (key: string) => T | Promise<T>,
-    options?: EffectOptions,
-  ): Promise<T> {
-    return this.#attempt.effect(key, run, options);
-  }
+    new TestCommandContext(this.#entity, this.#start, this.#attempt.next(error));
 }

@@ -14,7 +14,6 @@ import {
   topicPartition,
   topicSubject,
   type EffectKey,
-  type EffectOptions,
   type EffectRecord,
   type Entity,
   type RetryPolicy,
@@ -25,15 +24,16 @@ import type { EmitOptions } from "../base/context.ts";
 import type { Logger } from "../base/log.ts";
 import { explain } from "../base/schema-issues.ts";
 import { refuseDefaults } from "../connect-options.ts";
-import { commandFailure } from "../runtime/attempts/command-scope.ts";
-import { EmittingScope } from "../messaging/calls/emitting-scope.ts";
+import { commandFailure } from "../durable/entities/command-context.ts";
 import type { HandledEvent, ListenerContext } from "../messaging/calls/listener-context.ts";
 import { assertEmittable } from "../messaging/topics/emitted-events.ts";
 import { jsonEnvelope, jsonMessage } from "../messaging/topics/json-event.ts";
 import { eventPayload } from "../messaging/topics/publisher.ts";
 import { newId } from "../runtime/runtime.ts";
 import { SENDER, TestAttempt, recordOf, type TestWork } from "./test-attempt.ts";
-import { TestCommandScope, type TestEntityContext } from "./test-command.ts";
+import { TestCommandContext, type TestEntityContext } from "./test-command.ts";
+import { DurableContext } from "../messaging/calls/capability-context.ts";
+import type { EmittedEvents } from "../runtime/sends/emitted-event.ts";
 
 /** The options of `testContext`. */
 export interface TestContextOptions {
@@ -126,7 +126,7 @@ function taskContext(options: TestContextOptions): TestContext {
     failure: (thrown) => ({ ...thrown, error: asOwnFailure(thrown.error), answerable: true }),
   });
   const event = { id: newId(), key: "", sequence: 1, storedAt: Date.now(), ...options.event };
-  return new TestScope(event, attempt);
+  return new TestTaskContext(event, attempt);
 }
 
 function commandContext(options: TestEntityOptions): TestEntityContext {
@@ -137,7 +137,7 @@ function commandContext(options: TestEntityOptions): TestEntityContext {
   const state = options.state === undefined ? entity.initial(key) : stateOf(entity, options.state);
   const patience = patienceOf("nobody", commandRetry(entity, command ?? ""));
   const attempt = firstAttempt(options, { patience, failure: commandFailure });
-  return new TestCommandScope(entity, { key, version, state }, attempt);
+  return new TestCommandContext(entity, { key, version, state }, attempt);
 }
 
 function stateOf({ name, state }: Entity, given: unknown): unknown {
@@ -188,8 +188,8 @@ function asStored(topic: Topic, value: unknown, key: string | undefined, log: Lo
   return jsonEnvelope(topic, message, fields.id, 0).payload;
 }
 
-/** A task's scope that keeps its records and events in memory. */
-class TestScope extends EmittingScope implements TestContext {
+/** A task's context that keeps its records and events in memory. */
+class TestTaskContext extends DurableContext implements TestContext {
   readonly event: HandledEvent;
   readonly #attempt: TestAttempt;
   readonly #events: TestContext["events"][number][];
@@ -197,7 +197,7 @@ class TestScope extends EmittingScope implements TestContext {
   constructor(event: HandledEvent, attempt: TestAttempt) {
     const { log } = attempt;
     const events: TestContext["events"][number][] = [];
-    super(attempt.work.handled, Infinity, log, {
+    const emitted: Pick<EmittedEvents, "prepare"> = {
       prepare(topic, value, options = {}) {
         assertEmittable(topic, options);
         const payload = asStored(topic, value, options.key, log);
@@ -206,16 +206,11 @@ class TestScope extends EmittingScope implements TestContext {
         const { schema: _schema, key: _key, ...stored } = topic;
         return { topic: stored, subject: topic.name, payload };
       },
-    });
+    };
+    super(attempt.execution.scope, { log, emitted }, undefined);
     this.event = event;
     this.#attempt = attempt;
     this.#events = events;
-    this.keyed = attempt.effects;
-    attempt.cancels(this);
-  }
-
-  override get attemptNumber(): number {
-    return this.#attempt.past.attempt;
   }
 
   get events(): TestContext["events"] {
@@ -234,13 +229,5 @@ class TestScope extends EmittingScope implements TestContext {
   }
 
   readonly retry = (error?: unknown): TestContext =>
-    new TestScope(this.event, this.#attempt.next(error));
-
-  override effect<T>(
-    key: EffectKey | string,
-    run: (key: string) => T | Promise<T>,
-    options?: EffectOptions,
-  ): Promise<T> {
-    return this.#attempt.effect(key, run, options);
-  }
+    new TestTaskContext(this.event, this.#attempt.next(error));
 }

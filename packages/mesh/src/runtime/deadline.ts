@@ -10,7 +10,6 @@ import {
 } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { Quorum } from "../transport/jetstream/quorum.ts";
-import { scopeOf } from "./handler-context.ts";
 
 /** The timeout and abort signal of an operation. */
 export interface DeadlineOptions {
@@ -23,7 +22,7 @@ const DEFAULT_MS = 30_000; // a cluster that has lost a broker may need 10 s to 
 
 /** Returns a test of whether the work is stored and is still being executed. */
 export function storedWork(work: Work): () => boolean {
-  const [scope, { step }] = [scopeOf(work), work];
+  const { request: scope, step } = work;
   if (step?.onWait.isUnattended) return () => !step.run?.signal.aborted;
   return () => scope?.durable === true && !scope.ended && !scope.canceled;
 }

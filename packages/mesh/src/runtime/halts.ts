@@ -3,13 +3,14 @@ import {
   MeshError,
   assistantOfJobs,
   raceSignal,
-  type Canary,
   canceledError,
   cascadeOf,
+  type Canary,
   type Heritage,
   type Cascade,
+  type Lineage,
 } from "@plexus/core";
-import type { Scope } from "./scope/scope.ts";
+import type { HandlerContext } from "./handler-context.ts";
 
 /** The retry delay in `HALTED` errors. A halt's length is unknown, so the delay is short enough to continue soon after a resume. */
 const RETRY_AFTER_MS = 1_000;
@@ -150,16 +151,23 @@ export class Halts {
     return canceledError(`${stop.by} has stopped the cascade ${stop.cascade}.`);
   }
 
+  /** The `CANCELED` error for a message of a stopped loop that no listener has led to. */
+  stopLoop({ cascade, loop }: Pick<Lineage, "cascade" | "loop">): MeshError | undefined {
+    // The stop of a cascade has its own rules, which may spare work for other cascades.
+    const stop = cascade ? undefined : loop && this.stops.get(loop.id);
+    return stop && canceledError(`${stop.by} has stopped ${stop.cascade}.`);
+  }
+
   /** True if a subscriber must skip an event, because its cascade is stopped. Logs the event. */
-  skips(event: Scope, topic: string): boolean {
-    const stop = this.stopCascade(event);
+  skips(event: HandlerContext, topic: string): boolean {
+    const stop = this.stopCascade(event.scope);
     if (stop) event.log.warn({ topic }, `an event is skipped: ${stop.message}`);
     return stop !== undefined;
   }
 
   /** Cancels the running handlers of stopped cascades, or all of them for the reason `halted`. */
-  cancelStopped(running: Iterable<Scope>, halted?: MeshError): void {
-    for (const scope of running) {
+  cancelStopped(running: Iterable<HandlerContext>, halted?: MeshError): void {
+    for (const { scope } of running) {
       const reason = halted ?? this.stopCascade(scope);
       if (reason) scope.cancel(reason);
     }

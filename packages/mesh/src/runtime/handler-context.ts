@@ -1,45 +1,91 @@
-import { DEFAULT_TENANT, StoredRequest, Work, currentWork, type RunningSpan } from "@plexus/core";
+import {
+  DEFAULT_TENANT,
+  StoredRequest,
+  Work,
+  currentWork,
+  type EffectKey,
+  type EffectOptions,
+  type Ledger,
+  type RunningSpan,
+  type Scope,
+} from "@plexus/core";
+import type { TaskContext } from "../base/context.ts";
 import type { Logger } from "../base/log.ts";
-import { Scope } from "./scope/scope.ts";
 
 export type { Context, TaskContext } from "../base/context.ts";
-export { FREE_HOPS, Scope, type Handled, type Renewal } from "./scope/scope.ts";
 
-const nothing = (): void => undefined;
-/** A no-op logger, for a scope that is never passed to a handler. */
-const NO_LOG: Logger = {
-  debug: nothing,
-  info: nothing,
-  warn: nothing,
-  error: nothing,
-  child: () => NO_LOG,
-};
+/** The argument through which a handler sees its scope. Each kind of handler adds its own members. */
+export class HandlerContext implements Omit<TaskContext, "emit" | "sleep"> {
+  readonly scope: Scope;
+  readonly #log: Logger;
 
-/** The scope of the handler that is running, or of the request that a run or a turn has stored. */
-export function scopeOf({ request }: Pick<Work, "request">): Scope | undefined {
-  const scope =
-    request instanceof StoredRequest ? (request.scope ??= endedScope(request)) : request;
-  return scope as Scope | undefined;
+  constructor(scope: Scope, log: Logger) {
+    this.scope = scope;
+    this.#log = log;
+  }
+
+  get id(): string {
+    return this.scope.id;
+  }
+
+  get sender(): string {
+    return this.scope.sender;
+  }
+
+  get principal(): string | undefined {
+    return this.scope.principal;
+  }
+
+  get signal(): AbortSignal {
+    return this.scope.signal;
+  }
+
+  get timeLeftMs(): number | undefined {
+    return this.scope.timeLeftMs;
+  }
+
+  get traceId(): string {
+    return this.scope.traceId;
+  }
+
+  get log(): Logger {
+    return logOf(this.scope, this.#log);
+  }
+
+  get attempt(): number {
+    const { execution } = this.scope;
+    execution?.noteAttemptRead("context.attempt");
+    return execution?.attempt ?? 1;
+  }
+
+  progress(_fraction: number, _note?: string): void {
+    // Only a task has callers that follow its progress.
+  }
+
+  effect<T>(
+    key: EffectKey | string,
+    run: (key: string) => T | Promise<T>,
+    options?: EffectOptions,
+  ): Promise<T> {
+    return this.scope.effect(key, run, options, () => this.workId);
+  }
+
+  /** Begins the idempotency keys of effects that are not recorded. */
+  protected get workId(): string {
+    return this.id;
+  }
+}
+
+/** A logger whose lines name the handled message and its trace. */
+export function logOf({ id, traceId }: Scope, log: Logger): Logger {
+  return log.child({ id, trace: traceId });
 }
 
 /** The ledger of the task that the work serves, also from inside a run that the task executes. */
-export function ledgerOf({ request }: Pick<Work, "request">): Scope["ledger"] {
+export function ledgerOf({ request }: Pick<Work, "request">): Ledger | undefined {
   return request instanceof StoredRequest
     ? ledgerOf({ request: request.outer })
-    : scopeOf({ request })?.ledger;
-}
-
-function endedScope(request: StoredRequest): Scope {
-  const { id, traceparent: trace, lineage } = request;
-  const { sender = "", principal, agent } = scopeOf({ request: request.outer }) ?? {};
-  const scope = new Scope({ id, sender, principal, trace, lineage, depth: 0 }, Infinity, NO_LOG);
-  scope.ended = true;
-  scope.agent = agent;
-  scope.onWait = request.onWait;
-  if (request.beganMs !== undefined) scope.begin(request.beganMs);
-  if (request.waitedForModel) scope.renew();
-  if (request.sleptMs > 0) scope.slept(request.sleptMs);
-  return scope;
+    : request?.execution?.task?.ledger;
 }
 
 export function runInSpan<T>(span: RunningSpan, code: () => T): T {

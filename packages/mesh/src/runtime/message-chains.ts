@@ -68,14 +68,14 @@ export interface Dispatched {
 /** Decides whether a chain may send another message, and computes the lineage that the message inherits. */
 export interface Chains {
   readonly tally: {
-    /** Returns the function that counts the returns of loops in the streams of an agent. */
-    returns(agent: string): CountReturn;
+    /** Returns the function that counts the returns of loops in the streams of an agent, or else in this process. */
+    returns(agent: string | undefined): CountReturn;
     /** Returns the function that records the cost of a handler's model call for its request. */
     expenses(work: Work): ((cost: Pick<Expense, "nanoUsd" | "unpriced">) => void) | undefined;
   };
   readonly loops: {
     /**
-     * Resolves with the error that postpones or ends a task or a turn, if its loop is paused or
+     * Resolves with the error that postpones or ends stored work, if its loop is paused or
      * stopped. Returns undefined at once for work that has not come round a loop.
      * @param last the failure after which the work runs again
      */

@@ -29,7 +29,7 @@ import type { Saturation } from "../base/saturation.ts";
 import type { Stalls } from "../base/stalls.ts";
 import type { Quarantine } from "./suspects/quarantine.ts";
 import type { Spans } from "./spans.ts";
-import type { EffectOwner, WorkEffects } from "./sends/work-effects.ts";
+import type { RecordedWork, WorkRecords } from "./work-records.ts";
 
 /** A subject on which a process listens, and the callback for when the subject has no subscriber any more. */
 export type AwaitedProcess = readonly [subject: string, gone: () => void];
@@ -113,7 +113,7 @@ export interface Runtime {
   /** Opens the dead letters of work that is not a task. */
   readonly failedWork: <Ref>(owner: WorkOwner<Ref>) => FailedWork<Ref>;
   readonly withdrawQuestions: (work: string, how: string) => Promise<void>;
-  readonly workEffects: (work: EffectOwner) => WorkEffects;
+  readonly workRecords: (work: RecordedWork) => WorkRecords;
   /** The connection's unique id, which is one subject token. It is the `sender` of the connection's messages. */
   readonly client: string;
   /** The name given to `connect`. */

@@ -1,9 +1,16 @@
-import type { EnclosingEffect, SendingNode, IdOfSend, Work } from "@plexus/core";
-import { scopeOf, type Scope } from "./handler-context.ts";
+import type {
+  EnclosingEffect,
+  SendingNode,
+  IdOfSend,
+  Work,
+  Cipher,
+  KeptSend,
+  Once,
+  SendOrigin,
+} from "@plexus/core";
 import { newId } from "./runtime.ts";
 import type { Trust } from "./trust.ts";
-import type { Cipher, KeptSend, Once } from "./sends/follow-up.ts";
-import { KeptSends, type Origin } from "./sends/kept-sends.ts";
+import { KeptSends } from "./sends/kept-sends.ts";
 import { branchesMs } from "./sends/refused-send.ts";
 import { placeOfSend } from "./sends/send-group.ts";
 
@@ -16,7 +23,7 @@ export interface SendOnce {
 
 /** True if {@link sendOnce} records the sends of the running code. */
 export function mayRunAgain(work: Work): boolean {
-  const inHandler = scopeOf(work)?.recordsSends === true;
+  const inHandler = work.execution?.recordsSends === true;
   const node = work.step?.sender?.(inHandler);
   return node === undefined ? inHandler : node !== "polls";
 }
@@ -26,18 +33,18 @@ export function mayRunAgain(work: Work): boolean {
  * @param statedId the id that the code has given to a send whose target may forget that id
  */
 export function sendOnce(work: Work, statedId?: string): SendOnce | undefined {
-  const [scope, { step }] = [scopeOf(work), work];
-  if (statedId === undefined) scope?.noteUnsafeSend?.();
-  const node = step?.sender?.(scope?.recordsSends === true);
-  if (node === "polls" || (node === undefined && !scope?.recordsSends)) return undefined;
-  const sends = node ? sendsOfNode(node) : sendsOfHandler(scope!);
-  // The key of a handler's effect changes when an operator has the effect run again.
-  const outer = node ? "" : scope!.effectKey;
-  const origin: Origin = {
+  const { execution, task, step } = work;
+  if (statedId === undefined) execution?.noteUnsafeSend();
+  const node = step?.sender?.(execution?.recordsSends === true);
+  if (node === "polls" || (node === undefined && !execution?.recordsSends)) return undefined;
+  const sends = node ? sendsOfNode(node) : execution!.sends;
+  // The key of a task's effect changes when an operator has the effect run again.
+  const outer = node ? "" : task && execution!.runningKeys[0];
+  const origin: SendOrigin = {
     within: `${outer} ${step?.name.graph} ${step?.name.step} ${effectsInside(work, node?.around)}`,
     statedId,
     place: placeOfSend(work),
-    onWait: () => branchesMs(scope?.deadlineMs),
+    onWait: () => branchesMs(work.request?.deadlineMs),
   };
   const once = <T>(send: KeptSend<T>, id = newId()) => sends.once(send, origin, id);
   return Object.assign(once, { store: () => sends.store() });
@@ -45,10 +52,10 @@ export function sendOnce(work: Work, statedId?: string): SendOnce | undefined {
 
 /**
  * Returns the function that makes a send, if the running work has to record it.
- * @param inOrder for an event or an append: the scope's `followUps`, which keep their order
+ * @param inOrder for an event or an append: the task's `followUps`, which keep their order
  */
 export function senderOf(work: Work, id: string | undefined, inOrder?: Once): Once | undefined {
-  const ofListener = scopeOf(work)?.once;
+  const ofListener = work.task?.once;
   const once = id === undefined && !ofListener ? sendOnce(work) : undefined;
   if (once === undefined) return ofListener ?? inOrder;
   return (_, followUp) =>
@@ -64,13 +71,6 @@ function sendsOfNode(node: SendingNode): KeptSends {
   const { records, stop, isAutomatic } = node;
   node.sends ??= new KeptSends({ ...records, stop, waiver: "retry", isAutomatic });
   return node.sends as KeptSends;
-}
-
-function sendsOfHandler(scope: Scope): KeptSends {
-  if (scope.sends) return scope.sends;
-  scope.sends = new KeptSends(scope.asSender());
-  if (scope.canceled) void scope.sends.interrupted();
-  return scope.sends;
 }
 
 function effectsInside(work: Work, around: EnclosingEffect | undefined): string {
@@ -101,6 +101,6 @@ export function cipherOf(trust: Trust | undefined, subject: () => string) {
 
 /** Sends at once, unless the host has stalled. Then it rejects if another host has the task by now. */
 export function afterStallCheck<T>(work: Work, send: () => Promise<T>): Promise<T> {
-  const checking = scopeOf(work)?.checkStall?.();
+  const checking = work.task?.checkStall();
   return checking ? checking.then(send) : send();
 }

@@ -1,7 +1,6 @@
-import type { Work, OpenSpan } from "@plexus/core";
+import type { Work, OpenSpan, Scope } from "@plexus/core";
 import type { HistogramCell } from "../base/metrics/histogram.ts";
 import type { Logger } from "../base/log.ts";
-import type { Scope } from "./handler-context.ts";
 import type { RequestMetrics } from "../base/metrics/metrics.ts";
 
 /** The kind of work that a span describes. A `run` is a command to a graph. */

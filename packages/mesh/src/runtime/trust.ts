@@ -2,7 +2,7 @@ import {
   MeshError,
   ONLY_SPENDS,
   ruleOf,
-  scopeOf,
+  keyScopeOf,
   stronger,
   type KeyDirectory,
   type Principal,
@@ -71,7 +71,7 @@ export function assertProtection(
   if (wanted === undefined) return;
   const { trust } = session;
   const given =
-    trust === undefined ? "none" : ruleOf(trust.directory, scopeOf(contract)).protection;
+    trust === undefined ? "none" : ruleOf(trust.directory, keyScopeOf(contract)).protection;
   if (stronger(given, wanted) === given) return;
   const why =
     trust === undefined

@@ -107,12 +107,12 @@ export function graphTask<Input, Output>(
   const handler = async (input: Input, context: TaskContext): Promise<Output> => {
     const { signal } = context;
     const wasReported = reportedBefore(context);
-    const scope = currentWork().handler;
+    const task = currentWork().handler?.execution?.task;
     if (undoes)
-      scope?.statedAttempts?.warn(
+      task?.statedAttempts?.warn(
         `the nodes of graph ${remote.name} do not wait while a service is down, and the run compensates. Add wait: "1d" to let them wait, or wait: 0 if they must not`,
       );
-    await scope?.addCancelLink(`run-${remote.name}`);
+    await task?.addCancelLink(`run-${remote.name}`);
     // The signal fires at the deadline of the task or call.
     return retrying(() => follow(input, context, wasReported), {
       when: isUnreachable,

@@ -211,7 +211,7 @@ export class ThreadClient {
     try {
       const reply = await this.lists.ask(thread, send);
       if (reply.receiving) renewTimeouts(work);
-      work.handler?.runSleeps?.(thread, reply.sleepsUntil);
+      work.handler?.execution?.task?.runSleeps(thread, reply.sleepsUntil);
       return reply;
     } catch (error) {
       if (signal?.aborted) {
@@ -306,7 +306,8 @@ function callerOf(work: Work, thread: string): { caller?: "none"; patient?: true
 
 function heldLimits(work: Work): { heldLimits?: string[] } {
   const { handler, step } = work;
-  const labels = [...(handler?.heldLimits() ?? []), ...(step?.run?.heldLimits() ?? [])];
+  const task = handler?.execution?.task;
+  const labels = [...(task?.heldLimits() ?? []), ...(step?.run?.heldLimits() ?? [])];
   return labels.length > 0 ? { heldLimits: labels } : {};
 }
 

@@ -1,47 +1,9 @@
 import type { AwaitedResults } from "../../effects/awaited-results.ts";
 import type { SendingNode } from "../../effects/running-node.ts";
-import type { RunningAttempt } from "../../failures/attempt-outcome.ts";
 import type { NextAttempt } from "../../failures/next-attempt.ts";
 import type { WorkExecution } from "../../resilience/work-end.ts";
-import type { Heritage } from "../../wire/lineage.ts";
 import type { MeshError } from "../errors.ts";
 import type { OnWait } from "./on-wait.ts";
-
-/** The request whose budgets, cascade and trace the work's messages continue. */
-export interface ServedRequest {
-  readonly id: string;
-  readonly lineage: Heritage;
-  readonly traceparent: string;
-  readonly onWait: OnWait;
-  /** True if the request is stored, as a task is, so that its handler may run again. */
-  readonly durable: boolean;
-  /** True once its handler has ended. Work that it left running is then independent of it. */
-  readonly ended: boolean;
-  /** Extends the default deadline, because the work waits for something that makes progress. */
-  renew(): void;
-  /** Notes a deliberate pause, after which the next message may begin a new chain. */
-  slept(ms: number): void;
-}
-
-/** The view of a handler for packages that do not import the mesh. Its `Scope` implements this. */
-export interface Handler extends ServedRequest {
-  readonly agent: string | undefined;
-  readonly tenant: string | undefined;
-  readonly signal: AbortSignal;
-  readonly timeLeftMs: number | undefined;
-  readonly span: RunningSpan | undefined;
-  readonly runningAttempt?: RunningAttempt | undefined;
-  readonly repeat?: string;
-  /** A task's account of what its model calls cost. */
-  readonly ledger?: { charge(nanoUsd: number, unpriced: boolean): void };
-  readonly statedAttempts?: { warn(consequence: string): void };
-  readonly pauseTimeout?: () => Disposable;
-  waiting<T>(outcome: Promise<T>, task?: string): Promise<T>;
-  /** Tells a task until when a run that it awaits sleeps. Undefined means that the run is awake. */
-  runSleeps?(thread: string, until: number | undefined): void;
-  heldLimits(): string[];
-  addCancelLink(link: `run-${string}`): Promise<void>;
-}
 
 /** A span that becomes the parent of outgoing messages. */
 export interface RunningSpan {

@@ -3,9 +3,11 @@ import type { EnclosingEffect } from "../../effects/enclosing-effect.ts";
 import type { RunningAttempt } from "../../failures/attempt-outcome.ts";
 import type { Permit } from "../../resilience/deaths.ts";
 import type { WorkTimeout } from "../../resilience/work-timeout.ts";
+import type { Scope } from "../../scope/scope.ts";
+import type { RunningTask, StoredExecution } from "../../scope/stored-execution.ts";
 import type { Heritage } from "../../wire/lineage.ts";
 import { ON_WAIT, type OnWait } from "./on-wait.ts";
-import type { Handler, RunningSpan, ServedRequest, Step, UnrepeatableJob } from "./work-parts.ts";
+import type { RunningSpan, Step, UnrepeatableJob } from "./work-parts.ts";
 
 /** The tenant of work that names none. */
 export const DEFAULT_TENANT = "default";
@@ -16,7 +18,16 @@ export const RESERVED_TENANT =
 const store = new AsyncLocalStorage<Work>();
 const NO_TIMEOUTS: readonly WorkTimeout[] = [];
 
-type Derived = "tenant" | "lineage" | "onWait" | "isInOutage" | "noteProgress" | "with" | "run";
+type Derived =
+  | "execution"
+  | "task"
+  | "tenant"
+  | "lineage"
+  | "onWait"
+  | "isInOutage"
+  | "noteProgress"
+  | "with"
+  | "run";
 
 /**
  * The record of the running work. A handler starts from a new one, so it inherits only what its
@@ -24,9 +35,9 @@ type Derived = "tenant" | "lineage" | "onWait" | "isInOutage" | "noteProgress" |
  */
 export class Work {
   /** The handler of a call, a task, an event or a command. */
-  readonly handler: Handler | undefined;
+  readonly handler: Scope | undefined;
   /** The handler again, or else the request that a run or a conversation has stored. */
-  readonly request: ServedRequest | undefined;
+  readonly request: Scope | undefined;
   /** The innermost node, turn or job. */
   readonly step: Step | undefined;
   /** The innermost effect that is being carried out, of the handler or of a node. */
@@ -50,11 +61,21 @@ export class Work {
   /** Set in a job, whose model calls wait out an outage in place. */
   readonly job: UnrepeatableJob | undefined;
 
-  constructor(handler?: Handler) {
+  constructor(handler?: Scope) {
     this.handler = this.request = handler;
-    this.attempt = handler?.runningAttempt;
-    this.repeat = handler?.repeat;
+    this.attempt = handler?.execution?.running;
+    this.repeat = handler?.execution?.repeat;
     if (this.attempt?.permit?.work.deaths) this.permit = this.attempt.permit;
+  }
+
+  /** Present if the request is stored work that the executor runs. */
+  get execution(): StoredExecution | undefined {
+    return this.request?.execution;
+  }
+
+  /** Present if that work is a task. */
+  get task(): RunningTask | undefined {
+    return this.execution?.task;
   }
 
   /** The tenant on whose behalf the work is done, if any. */
@@ -111,7 +132,7 @@ export function forTenant<T>(tenant: string | undefined, code: () => T): T {
 /** Awaits the outcome of a task or a run. The handler of a task gives up its slot meanwhile. */
 export function waitingFor<T>(work: Work, outcome: Promise<T>, task?: string): Promise<T> {
   const { handler, permit } = work;
-  const waited = handler?.waiting(outcome, task) ?? outcome;
+  const waited = handler?.execution?.waiting(outcome, task) ?? outcome;
   permit?.idleUntil(waited);
   return waited;
 }

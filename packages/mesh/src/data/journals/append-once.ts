@@ -4,7 +4,6 @@ import { storedIds } from "../../transport/jetstream/stored-ids.ts";
 import type { Append, Appended } from "./append.ts";
 import { eventId } from "./record.ts";
 import type { JournalServices } from "./services.ts";
-import { scopeOf } from "../../runtime/handler-context.ts";
 
 /**
  * Stores appends that belong together. In work that may run again they are recorded, because the broker soon forgets ids.
@@ -21,7 +20,7 @@ export function appendOnce(
   // A checkpointer's appends follow from what it has read, so it repeats none.
   if (journal.startsWith(LANGGRAPH_PREFIX)) return write(appends);
   const id = given.includes(undefined) ? undefined : appends.map((one) => one.id).join(" ");
-  const once = senderOf(work, id, scopeOf(work)?.followUps(id));
+  const once = senderOf(work, id, work.task?.followUps(id));
   if (once === undefined) return afterStallCheck(work, () => write(appends));
   let sent: readonly Append[] = appends;
   const withId = (own: string) =>

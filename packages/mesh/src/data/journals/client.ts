@@ -24,7 +24,7 @@ import { journalSource, type EventSource } from "./event-source.ts";
 import { compactJournal, type CompactOptions, type Compacted } from "./compact.ts";
 import { validateKey } from "../../base/key.ts";
 import { type JournalSubscription, type Position, Follower } from "./follower.ts";
-import type { DeathCount, FollowHandler } from "./event-attempts.ts";
+import type { DeathCount, FollowHandler } from "./followed-event.ts";
 import type { JournalEvent, NewEvent } from "./record.ts";
 import type { JournalContext } from "./context.ts";
 import { KeyAccess } from "./key-access.ts";

@@ -12,11 +12,13 @@ import {
 import { drainLimits, type DrainLimits } from "../../base/drain-limits.ts";
 import { Lifetime } from "../../base/lifetime.ts";
 import {
-  EventAttempts,
+  FollowedEvent,
+  followerExecutor,
   type DeathCount,
   type EventFollower,
   type FollowHandler,
-} from "./event-attempts.ts";
+  type FollowerExecutor,
+} from "./followed-event.ts";
 import { clearEventsOf } from "./record.ts";
 import type { JournalServices } from "./services.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
@@ -59,8 +61,6 @@ interface Following {
   readonly deaths: DeathCount | undefined;
 }
 
-const POLL_MS = 250;
-
 /**
  * Passes a journal's events to a handler one at a time: first the stored events, then new ones as they arrive. A failed handler is retried
  * with the same event until it succeeds, so a later event never overtakes an earlier one.
@@ -69,6 +69,7 @@ export class Follower implements JournalSubscription {
   readonly #services: JournalServices;
   readonly #journal: Journal;
   readonly #follower: EventFollower;
+  readonly #executor: FollowerExecutor;
   readonly #inheritsBudget: boolean;
   readonly #handled: (position: TimedPosition) => void;
   readonly #limits: DrainLimits;
@@ -81,7 +82,7 @@ export class Follower implements JournalSubscription {
   readonly caughtUp = this.#life.caughtUp;
   readonly ended = this.#life.ended;
   #position: TimedPosition;
-  #current: EventAttempts | undefined;
+  #current: FollowedEvent | undefined;
   /** An operator's retry may reach a new leader before the event does. */
   #isRetried = false;
   #target = Infinity;
@@ -116,6 +117,7 @@ export class Follower implements JournalSubscription {
       letter: name ? new FollowerLetter(runtime, journal, name, "follower", retry) : undefined,
       count: deaths,
     };
+    this.#executor = followerExecutor(runtime, this.#follower.owner, Boolean(name));
     this.#inheritsBudget = inheritBudget;
     this.#position = after;
     // Start at the position's own append, which may have unhandled events left.
@@ -160,25 +162,20 @@ export class Follower implements JournalSubscription {
   async #stop(): Promise<void> {
     await Promise.all([this.drain(), this.#cursor.end()]);
     // A canceled handler whose effect waits for the broker ends only when the connection closes.
-    if (this.#services.runtime.link.connected || !this.#current?.effects.isUsed)
+    if (this.#services.runtime.link.connected || !this.#current?.records.isUsed)
       await this.#working;
     this.#follower.letter?.close();
   }
 
-  /** Begins no further event. Resolves when the running handler has ended, or has been canceled at the drain's limit. */
+  /** Begins no further event. Resolves when the running handler has ended, or has outlasted the drain. */
   drain(): Promise<void> {
     return (this.#drained ??= this.#drain());
   }
 
   async #drain(): Promise<void> {
     this.#stopping.abort();
-    if (this.#current?.permit?.pending) this.#current.permit.end();
-    const { workMs, effectsMs } = this.#limits;
-    const working = this.#working;
-    if (!working || (await settledWithin(working, workMs))) return;
-    for (let ms = workMs; ms < effectsMs && this.#current?.scope?.receiving; ms += POLL_MS)
-      if (await settledWithin(working, POLL_MS)) return;
-    this.#current?.scope?.cancel(canceledError("The subscription has ended."));
+    const reason = canceledError("The subscription has ended.");
+    if (this.#working) await this.#executor.drain(reason, this.#limits, this.#working);
   }
 
   #enqueue(next: Delivery | number): void {
@@ -231,9 +228,9 @@ export class Follower implements JournalSubscription {
       if (sequence === at && event.index <= behind) continue;
       const { id, by: sender } = event;
       const facts = { id, sender, trace: envelope.trace, lineage, depth: 0 };
-      this.#current = new EventAttempts(this.#follower, event, record, facts, !this.#current);
+      this.#current = new FollowedEvent(this.#follower, event, record, facts, !this.#current);
       if (this.#isRetried) this.#current.retryNow();
-      if (!(await this.#current.untilHandled())) return;
+      if (!(await this.#current.untilHandled(this.#executor))) return;
       this.#isRetried = false;
       this.#position = { sequence, index: event.index, storedAt };
       this.#handled(this.#position);

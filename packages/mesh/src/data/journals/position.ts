@@ -1,5 +1,5 @@
 import { MeshError, settledWithin } from "@plexus/core";
-import type { DeathCount } from "./event-attempts.ts";
+import type { DeathCount } from "./followed-event.ts";
 import type { TimedPosition } from "./follower.ts";
 import type { Compactions } from "./compactions.ts";
 

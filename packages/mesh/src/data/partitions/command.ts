@@ -6,9 +6,9 @@ import {
   partitionOf,
   type Entity,
   type Envelope,
+  type Renewal,
 } from "@plexus/core";
 import type { PersonalKey } from "../../base/personal-key.ts";
-import type { Renewal } from "../../runtime/handler-context.ts";
 
 /** A command as it is sent: either as a request to its partition's owner, or stored in a stream until it is executed. */
 export interface SentCommand {

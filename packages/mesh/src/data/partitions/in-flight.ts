@@ -2,7 +2,7 @@ import { ChurnMap, ChurnSet, MeshError, overloaded, type Heritage } from "@plexu
 import type { Outcome } from "./record.ts";
 
 /** A command that is running or queued. All requests for the same command share one execution. */
-export class Execution {
+export class InFlight {
   /** The command's name, or empty if the request only asks for an outcome. */
   command = "";
   /** The latest deadline among the command's callers, in monotonic ms. */
@@ -13,6 +13,7 @@ export class Execution {
   scope:
     | {
         readonly deadlineMs?: number;
+        readonly durable?: boolean;
         readonly receiving?: boolean;
         readonly lineage?: Heritage;
         cancel(reason: MeshError): void;
@@ -38,7 +39,7 @@ export class Execution {
 }
 
 interface Entry {
-  readonly execution: Execution;
+  readonly execution: InFlight;
   readonly outcome: Promise<Outcome>;
 }
 
@@ -48,8 +49,8 @@ const MAX_WAITING_FOR_KEY = 1_024; // lower, so that one busy key cannot shut ou
 /** The running and queued commands of one partition. A duplicate request joins the existing execution. */
 export class InFlightCommands {
   readonly #entries = new ChurnMap<string, Entry>();
-  readonly #executions = new ChurnSet<Execution>();
-  readonly #byRequest = new ChurnMap<string, Execution>();
+  readonly #executions = new ChurnSet<InFlight>();
+  readonly #byRequest = new ChurnMap<string, InFlight>();
   readonly #perKey = new Map<string, number>();
   #waiting = 0;
   #whenIdle: (() => void)[] = [];
@@ -63,7 +64,7 @@ export class InFlightCommands {
     id: string,
     request: string,
     deadlineMs: number,
-    execute: (execution: Execution) => Promise<Outcome>,
+    execute: (execution: InFlight) => Promise<Outcome>,
   ): Promise<Outcome> {
     const name = nameOf(key, id);
     const known = this.#entries.get(name);
@@ -95,7 +96,7 @@ export class InFlightCommands {
   durable(
     key: string,
     id: string,
-    execute: (execution: Execution) => Promise<Outcome>,
+    execute: (execution: InFlight) => Promise<Outcome>,
   ): Promise<Outcome> {
     return this.#begin(nameOf(key, id), Infinity, execute).outcome;
   }
@@ -128,12 +129,12 @@ export class InFlightCommands {
   }
 
   /** @param spared returns true for executions that must keep running */
-  cancelAll(reason: MeshError, spared?: (execution: Execution) => boolean): void {
+  cancelAll(reason: MeshError, spared?: (execution: InFlight) => boolean): void {
     for (const execution of this.#executions) if (!spared?.(execution)) execution.cancel(reason);
   }
 
   /** Cancels each command for which `reasonOf` returns an error. */
-  cancelFor(reasonOf: (execution: Execution) => MeshError | undefined): void {
+  cancelFor(reasonOf: (execution: InFlight) => MeshError | undefined): void {
     for (const execution of this.#executions) {
       const reason = reasonOf(execution);
       if (reason) execution.cancel(reason);
@@ -155,9 +156,9 @@ export class InFlightCommands {
   #begin(
     name: string,
     deadlineMs: number,
-    execute: (execution: Execution) => Promise<Outcome>,
+    execute: (execution: InFlight) => Promise<Outcome>,
   ): Entry {
-    const execution = new Execution(deadlineMs);
+    const execution = new InFlight(deadlineMs);
     this.#executions.add(execution);
     const entry = { execution, outcome: execute(execution) };
     this.#entries.set(name, entry);

@@ -19,7 +19,7 @@ import { renewalOf } from "../../runtime/chains/renewal.ts";
 import { sendAnswer, type Answer } from "../../runtime/reply.ts";
 import { Activity } from "../../base/metrics/activity.ts";
 import type { Busy } from "../../base/metrics/local-figures.ts";
-import { drainLimits, watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
+import { drainLimits, watchForBroker, keyHold, type DrainLimits } from "../../base/drain-limits.ts";
 import { AdmissionQueue } from "./admission-queue.ts";
 import { FormerOwners } from "./former-owners.ts";
 import { quiesceForSuccessor } from "./successor.ts";
@@ -289,11 +289,12 @@ export class HostedEntity implements PartitionContext {
     const { workMs, effectsMs } = this.#drainLimits;
     const reached = watchForBroker(this.#runtime.link, workMs);
     let inTime = await settledWithin(finished, workMs + CANCEL_MS);
-    // A canceled handler that ignores its signal must not prolong the drain.
-    const isWorking =
-      this.hasThreads || this.#partitions.all.some(({ underway }) => underway.hasLiveCommand);
+    // A canceled direct command that ignores its signal must not prolong the drain.
+    const hasCommands = () => this.#partitions.all.some(({ underway }) => underway.hasLiveCommand);
+    const isWorking = this.hasThreads || hasCommands();
     inTime ||= await settledWithin(finished, RELEASE_MS - CANCEL_MS);
     inTime ||= isWorking && reached() && (await settledWithin(finished, effectsMs - workMs));
+    inTime ||= hasCommands() && (await settledWithin(finished, keyHold.ms + CANCEL_MS));
     if (!inTime) {
       const about = { instance: this.instance };
       this.#runtime.log.warn(about, "drain timeout: partitions are left to expire");

@@ -1,6 +1,11 @@
-import { fingerprint, writeName, type EffectRecord, type ResultRecords } from "@plexus/core";
+import {
+  fingerprint,
+  writeName,
+  type EffectRecord,
+  type ResultRecords,
+  type Cipher,
+} from "@plexus/core";
 import type { Deadline } from "../../runtime/deadline.ts";
-import type { Cipher } from "../../runtime/sends/follow-up.ts";
 import { decodeState, encodeState, type StoredState } from "../../transport/stores/state-record.ts";
 import type { Attempt, Change, StateWriter } from "./writer.ts";
 

@@ -23,7 +23,6 @@ import { RecordedUpdate } from "./recorded-update.ts";
 import { cipherOfUpdate, updateOnce, type Updated } from "./update-once.ts";
 import type { Attempt, Change, StateWriter } from "./writer.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
-import { scopeOf } from "../../runtime/handler-context.ts";
 
 /** A key of a shared state, with its value and revision. */
 export interface StateEntry<Value> {
@@ -163,7 +162,7 @@ export class StateAccess implements SharedState<z.ZodType> {
   ): Promise<StateEntry<unknown> | undefined> {
     const [contract, parts, personal] = [this.#contract, this.#parts, this.#personal];
     const work = currentWork();
-    const records = id === undefined ? undefined : scopeOf(work)?.resultRecords;
+    const records = id === undefined ? undefined : work.execution?.records;
     const cipher = records && cipherOfUpdate({ contract, parts, personal })?.();
     const recorded =
       records &&
@@ -277,9 +276,9 @@ export class StateAccess implements SharedState<z.ZodType> {
       quorum,
       kind === "repeatable" ? undefined : caller,
     );
-    const scope = scopeOf(caller);
+    const { task } = caller;
     const done = writer.inTurn(key, async () => {
-      const owning = scope?.checkStall?.();
+      const owning = task?.checkStall();
       if (owning) await deadline.race(owning);
       const { checking } = this.#parts.store.history;
       if (checking) await deadline.race(checking); // the state's local copy may hold writes that the broker has lost

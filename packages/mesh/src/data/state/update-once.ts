@@ -1,7 +1,6 @@
-import { asRecorded, fingerprint, type State, type Work } from "@plexus/core";
+import { asRecorded, fingerprint, type State, type Work, type Comparison } from "@plexus/core";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import type { Deadline } from "../../runtime/deadline.ts";
-import type { Comparison } from "../../runtime/sends/follow-up.ts";
 import { isUndecided } from "../../runtime/sends/refused-send.ts";
 import { cipherOf, sendOnce } from "../../runtime/send-once.ts";
 import type { StoredState } from "../../transport/stores/state-record.ts";

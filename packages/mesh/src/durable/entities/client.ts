@@ -17,19 +17,21 @@ import {
   validate,
   watchId,
   typeWithUnknownFields,
+  isSecret,
   type EnvelopeFields,
   type Command,
   type Duration,
   type Entity,
   type Work,
+  type Cipher,
+  type FollowUp,
+  type Once,
 } from "@plexus/core";
 import { z } from "zod";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { isSecret, type Cipher, type FollowUp, type Once } from "../../runtime/sends/follow-up.ts";
 import { afterStallCheck, cipherOf, sendOnce } from "../../runtime/send-once.ts";
 import { noteThread } from "../../runtime/sends/used-threads.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
-import { scopeOf } from "../../runtime/handler-context.ts";
 import { EntityCall } from "./command-call.ts";
 import type { CommandOptions, EntityRoute } from "./command-route.ts";
 import {
@@ -157,7 +159,7 @@ export class EntityCaller {
           return this.#direct(work, () => this.#execute(work, name, key, input, options));
         const route = this.#routes.get(name)!;
         const cipher = this.#cipherOf(name, key);
-        const isIdUnstored = options?.id === undefined && scopeOf(work)?.once === undefined;
+        const isIdUnstored = options?.id === undefined && work.task?.once === undefined;
         let wasRead = false;
         const onRead = () => void (wasRead = true);
         // Record the output as it has arrived, because its schema may transform it.
@@ -201,18 +203,18 @@ export class EntityCaller {
 
   /** Marks an id that is stated outside tasks. A task records its commands itself. */
   #marked(work: Work, options: CommandOptions | undefined): CommandOptions | undefined {
-    if (options?.id === undefined || scopeOf(work)?.executesTask) return options;
+    if (options?.id === undefined || work.task?.isHeld) return options;
     return makesOwnIds(this.#entity) ? options : { ...options, isStated: true };
   }
 
   #account(work: Work, command: string): void {
-    scopeOf(work)?.ledger?.sent("command", `${this.#entity.name}.${command}`);
+    work.task?.ledger?.sent("command", `${this.#entity.name}.${command}`);
   }
 
   /** Undefined if the running work need not record the command. */
   #once(work: Work, name: string, id: string | undefined): Once | undefined {
     if (makesOwnIds(this.#entity)) return undefined;
-    const ofListener = scopeOf(work)?.once;
+    const ofListener = work.task?.once;
     if (ofListener || this.#entity.commands[name]!.readOnly) return ofListener;
     const once = sendOnce(work, id);
     return (
@@ -260,7 +262,7 @@ export class EntityCaller {
   ): Promise<unknown> {
     this.#account(work, name);
     if (this.#entity !== Workspaces && makesOwnIds(this.#entity))
-      noteThread(this.#entity.name, key, scopeOf(work)?.awaited());
+      noteThread(this.#entity.name, key, work.execution?.awaited());
     const called = {
       name,
       key,
@@ -419,7 +421,7 @@ export class EntityCaller {
       ? await runtime.personalKeys.ensure(keyBucket("agent", entity), escapeKey(key), { untilMs })
       : undefined;
     const envelopeId = newId();
-    const scope = scopeOf(work);
+    const scope = work.request;
     const bytes = envelopeBytes({
       kind: KINDS.task_delegation,
       id: envelopeId,

@@ -17,12 +17,13 @@ import {
   onAbort,
   rejectAtCaller,
   ulidToTraceparent,
+  validate,
   type Envelope,
   type EnvelopeFields,
   type Heritage,
   type OpenSpan,
-  validate,
   type Work,
+  type Scope,
 } from "@plexus/core";
 import { storedWork } from "../../runtime/deadline.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
@@ -38,7 +39,6 @@ import { newId } from "../../runtime/runtime.ts";
 import { CommandDelivery } from "./command-delivery.ts";
 import type { CommandOptions, EntityRoute } from "./command-route.ts";
 import { findObstacle, hostLost, noHost, warnOfNoHost } from "./missing-host.ts";
-import { scopeOf, type Scope } from "../../runtime/handler-context.ts";
 
 /** The shortest wait before resending a command, which may have reached a hung former owner. The wait is half the time so far. */
 const SILENT_MS = 100;
@@ -90,7 +90,7 @@ export class EntityCall implements Pending {
     const { timeout, signal, longestMs = Infinity } = options;
     const { runtime, entity, name } = route;
     this.#work = work;
-    this.#scope = scopeOf(work);
+    this.#scope = work.request;
     this.#isStored = storedWork(work);
     this.#route = route;
     this.#key = key;
@@ -118,7 +118,7 @@ export class EntityCall implements Pending {
       this.#cleanup.push(onAbort(signal, () => this.#cancel(signal.reason)));
     }
     if (this.#scope) this.#cleanup.push(this.#scope.onCancel((reason) => this.#cancel(reason)));
-    if (this.#scope?.beginSend) this.#cleanup.push(this.#scope.beginSend());
+    if (work.execution) this.#cleanup.push(work.execution.beginSend());
     for (const { commands } of this.#work.onWait.outlastsHosts ? this.#work.timeouts : []) {
       commands.add(this);
       this.#cleanup.push(() => commands.delete(this));
@@ -267,7 +267,8 @@ export class EntityCall implements Pending {
     if (mayHaveRun && !(this.#isRepeatable && this.#delivery.isHostless)) return undefined;
     const error = mayHaveRun ? hostLost(this.#route) : noHost(this.#route, this.#key, waited);
     const scope = this.#scope;
-    if (scope && (scope.canceled || nowMs() >= scope.deadlineMs)) scope.absence = error;
+    if (scope && (scope.canceled || nowMs() >= scope.deadlineMs))
+      scope.execution?.noteAbsence(error);
     return error;
   }
 

@@ -2,17 +2,16 @@ import type { Arrived } from "../../data/partitions/command.ts";
 import {
   MeshError,
   decodeCopy,
-  handlerOnWait,
   isMeshError,
   isSameInput,
   quote,
   sleep,
   toMeshError,
+  ON_WAIT,
+  Scope,
+  isThenable,
   type WorkOutcome,
   type RecordedEvent,
-  type RunningAttempt,
-  commandRetry,
-  patienceOf,
 } from "@plexus/core";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import { giveWayToAbleOwner } from "./able-owner.ts";
@@ -21,22 +20,24 @@ import { SlowCommand, type CommandResult } from "./slow-command.ts";
 import { noteRepeat } from "../../runtime/repeats.ts";
 import { warnOfVaryingInput } from "../../base/varying-values.ts";
 import { nowMs } from "../../base/clock.ts";
-import {
-  CommandScope,
-  commandFailure,
-  type EntityContext,
-} from "../../runtime/attempts/command-scope.ts";
+import { CommandContext, type EntityContext } from "./command-context.ts";
 
 import type { CommandRecord, Outcome } from "../../data/partitions/record.ts";
 import { isMoved, moved } from "../../data/partitions/partition-log.ts";
-import type { Execution } from "../../data/partitions/in-flight.ts";
+import type { InFlight } from "../../data/partitions/in-flight.ts";
 import { isUnknownField, parseInput } from "../../base/dropped-fields.ts";
-import { newId } from "../../runtime/runtime.ts";
-import { sendersId, type CommandLetters } from "./command-letters.ts";
+import type { CommandLetters } from "./command-letters.ts";
 import type { OpenCommand } from "./postponed-commands.ts";
 import type { StatedCommands } from "./stated-commands.ts";
-import { runHandler, orCanceled } from "../../runtime/attempts/run-handler.ts";
-import { Postponed, StoredAttempts, type Admission } from "./stored-attempts.ts";
+import {
+  Postponed,
+  CommandItem,
+  type Admission,
+  type CallHandler,
+  type CommandExecutor,
+} from "./command-item.ts";
+import { orCanceled } from "../../runtime/executor/execution.ts";
+import { runInScope } from "../../runtime/handler-context.ts";
 
 /** A handler with its types erased. */
 export type CommandHandler = (input: unknown, context: EntityContext) => unknown;
@@ -45,9 +46,10 @@ export type CommandHandler = (input: unknown, context: EntityContext) => unknown
 export interface ExecutionContext extends KeyContext {
   readonly handlers: ReadonlyMap<string, CommandHandler>;
   readonly letters: CommandLetters;
+  readonly executor: CommandExecutor;
   readonly stated: StatedCommands;
   /** The long-running commands, which continue here even if the partition moves. */
-  readonly slow: Map<Execution, SlowCommand>;
+  readonly slow: Map<InFlight, SlowCommand>;
   /** Set while the broker refuses to store the record of a durable command that has run. */
   unrecorded: { readonly key: string; readonly refusal: MeshError } | undefined;
 }
@@ -64,7 +66,7 @@ export async function executeOnce(
   context: ExecutionContext,
   active: ActiveKey,
   arrived: Arrived,
-  execution: Execution,
+  execution: InFlight,
   admission?: Admission,
 ): Promise<Outcome> {
   const { command } = arrived;
@@ -93,8 +95,8 @@ export async function executeOnce(
   run.wasInterrupted = inherited !== undefined;
   try {
     const outcome = await (isDurable(arrived)
-      ? new StoredAttempts(run, arrived, admission).untilRecorded()
-      : run.record(await run.handle()));
+      ? new CommandItem(run, arrived, admission).untilRecorded()
+      : run.record(await run.handleDirect()));
     // The new owner also has the caller's request, so answer only if this process still owns the partition.
     if (context.slow.has(execution)) context.journal.assertOwned();
     return outcome;
@@ -120,83 +122,81 @@ class CommandRun {
   /** True if a former owner of the key has begun this command. */
   wasInterrupted = false;
   readonly #arrived: Arrived;
-  readonly #execution: Execution;
-  #scope: CommandScope | undefined;
+  readonly #execution: InFlight;
+  /** The context of the latest call of the handler, with its events and their state. */
+  #folded: CommandContext | undefined;
 
-  constructor(
-    context: ExecutionContext,
-    active: ActiveKey,
-    arrived: Arrived,
-    execution: Execution,
-  ) {
+  constructor(context: ExecutionContext, active: ActiveKey, arrived: Arrived, execution: InFlight) {
     this.context = context;
     this.active = active;
     this.#arrived = arrived;
     this.#execution = execution;
   }
 
+  /** True once a move of the partition or a halt has canceled the command. */
+  get hasLeft(): boolean {
+    const { canceled } = this.#execution;
+    return isMoved(canceled) || isMeshError(canceled, "HALTED");
+  }
+
+  throwIfLeft(): void {
+    const { canceled } = this.#execution;
+    if (!this.hasLeft) return;
+    this.handover = isMoved(canceled) ? "drain_timeout" : "halted";
+    throw canceled;
+  }
+
+  cancel(reason: MeshError): void {
+    this.#execution.cancel(reason);
+  }
+
   /** Rejects only if the handler was stopped by a loss of ownership or by a halt. */
-  async handle(work?: RunningAttempt, attempt = 1): Promise<WorkOutcome> {
-    const { context, active } = this;
+  async handleDirect(): Promise<WorkOutcome> {
+    const { host, entity, partition } = this.context;
     const { command, envelope, renewal, key, name } = this.#arrived;
-    const execution = this.#execution;
-    const durable = isDurable(this.#arrived) ? this.#arrived : undefined;
-    const id = durable ? sendersId(command.id) : command.id;
     const startedMs = nowMs();
-    const scope = new CommandScope(
-      context.host.contract,
-      active,
-      id,
-      envelope,
-      execution.deadlineMs,
-      context.log,
-      context.journal.maxPayload,
-    );
-    scope.agent = context.entity;
-    if (durable) {
-      const personalKey = () =>
-        active.encrypts ? active.log.personalKey("ensure", active.token) : undefined;
-      const patience = patienceOf("nobody", commandRetry(context.host.contract, name));
-      scope.onWait = handlerOnWait(patience, true);
-      if (durable.postponed || attempt > 1 || this.wasInterrupted) scope.repeat = newId();
-      scope.recorded = durable.effects.begin(scope, {
-        attempt,
-        personalKey,
-      });
-    }
-    scope.runningAttempt = work;
-    scope.renewable(renewal);
-    const slow = (): void => {
-      if (context.slow.has(execution)) return;
-      context.slow.set(execution, new SlowCommand(context, active, command.id, name));
-    };
-    execution.watched = { sinceMs: startedMs, slow };
-    execution.scope = this.#scope = scope;
-    const ending = this.#call(scope);
-    const outcome = ending instanceof Promise ? await ending : ending;
-    scope.ended = true;
-    execution.scope = execution.watched = undefined;
+    const { deadlineMs } = this.#execution;
+    const terms = { deadlineMs, onWait: ON_WAIT.request, agent: entity, id: command.id, renewal };
+    const scope = new Scope(envelope, terms);
+    const outcome = await this.handle(scope, callDirectly);
+    scope.end();
+    if (!scope.canceled) scope.moveDeadline(Infinity);
     if (!("error" in outcome)) return outcome;
-    const { canceled } = execution;
-    if (isMoved(canceled) || isMeshError(canceled, "HALTED")) {
-      this.handover = isMoved(canceled) ? "drain_timeout" : "halted";
-      throw canceled;
-    }
-    // The caller sends a direct command again, until the partition has moved to the able host.
-    const mayFitOthers = !durable && !this.began && isUnknownField(outcome.error);
-    if (mayFitOthers && (await giveWayToAbleOwner(context.host, this.#arrived)))
-      return { error: moved(context) };
+    this.throwIfLeft();
+    // The caller sends the command again, until the partition has moved to the able host.
+    const mayFitOthers = !this.began && isUnknownField(outcome.error);
+    if (mayFitOthers && (await giveWayToAbleOwner(host, this.#arrived)))
+      return { error: moved(this.context) };
     const now = nowMs();
     const hangs = scope.canceled !== undefined && now - startedMs >= HUNG_MS;
     if (hangs && now >= scope.deadlineMs - DEADLINE_LAG_MS) {
       const error = new MeshError("TIMEOUT", `${name} did not end in time.`);
-      context.host.failedAt({ key, partition: context.partition }, name, error, startedMs);
+      host.failedAt({ key, partition }, name, error, startedMs);
     }
-    return commandFailure(outcome);
+    return outcome;
   }
 
-  #call(scope: CommandScope): WorkOutcome | Promise<WorkOutcome> {
-    const { host, handlers } = this.context;
+  /** Parses the input and calls the handler. Meanwhile the partition can cancel it, and marks it if it is slow. */
+  handle(scope: Scope, call: CallHandler): WorkOutcome | Promise<WorkOutcome> {
+    const { context, active } = this;
+    const { command, name } = this.#arrived;
+    const execution = this.#execution;
+    const slow = (): void => {
+      if (context.slow.has(execution)) return;
+      context.slow.set(execution, new SlowCommand(context, active, command.id, name));
+    };
+    execution.watched = { sinceMs: nowMs(), slow };
+    execution.scope = scope;
+    const ended = (outcome: WorkOutcome): WorkOutcome => {
+      execution.scope = execution.watched = undefined;
+      return outcome;
+    };
+    const ending = this.#call(scope, call);
+    return ending instanceof Promise ? ending.then(ended) : ended(ending);
+  }
+
+  #call(scope: Scope, call: CallHandler): WorkOutcome | Promise<WorkOutcome> {
+    const { host, handlers, log, journal } = this.context;
     const { contract } = host;
     const { name, command, envelope } = this.#arrived;
     try {
@@ -219,7 +219,8 @@ class CommandRun {
       }
       const traced = host.services.runtime.spans?.around(handler, scope, "command", contract, name);
       this.began = true;
-      return runHandler(scope, traced ?? handler, input, (one) => orCanceled(scope, one));
+      this.#folded = new CommandContext(scope, log, contract, this.active, journal.maxPayload);
+      return call(traced ?? handler, input, this.#folded);
     } catch (thrown) {
       return { error: toMeshError(thrown) };
     }
@@ -229,7 +230,7 @@ class CommandRun {
     const { context, active } = this;
     const arrived = this.#arrived;
     const failed = "error" in ended;
-    const { events, state } = failed ? { events: [], state: active.state } : this.#scope!;
+    const { events, state } = failed ? { events: [], state: active.state } : this.#folded!;
     const outcome = failed ? { error: ended.error.toJSON() } : { output: ended.value };
     const result = resultOf(active, arrived, events, outcome);
     if (this.#execution.canceled === undefined) this.handover = result;
@@ -238,6 +239,22 @@ class CommandRun {
     return isDurable(arrived) ? untilTaken(context, active.key, once) : once();
   }
 }
+
+/** Calls the handler of a direct command, which has no records. It is not awaited after a cancel. */
+const callDirectly: CallHandler = (handler, input, context) => {
+  const { scope } = context;
+  const returned = (value: unknown) => (scope.broken ? { error: scope.broken } : { value });
+  const threw = (thrown: unknown) => {
+    const own = isMeshError(thrown) ? thrown : (scope.canceled ?? toMeshError(thrown));
+    return { error: scope.broken ?? own };
+  };
+  try {
+    const result = runInScope(scope, handler, input, context);
+    return isThenable(result) ? orCanceled(scope, result).then(returned, threw) : returned(result);
+  } catch (thrown) {
+    return threw(thrown);
+  }
+};
 
 function isDurable(arrived: Arrived): arrived is OpenCommand {
   return arrived.sequence !== undefined;

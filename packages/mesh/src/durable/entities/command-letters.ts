@@ -97,10 +97,10 @@ export class CommandLetters {
 
   /** Reads whether a doubtful dead letter keeps a command from running. Most need no request. */
   decision(open: OpenCommand): Promise<Decision | undefined> | undefined {
-    const { command, envelope, name, effects, postponed } = open;
+    const { command, envelope, name, records, postponed } = open;
     const wasHeld = postponed !== undefined && isDoubtful(postponed.cause);
     // A command that a retry has sent again arrives while that retry is still queued.
-    const mayBeHeld = wasHeld || (sendersId(command.id) === command.id && effects.wasBegun());
+    const mayBeHeld = wasHeld || (sendersId(command.id) === command.id && records.wasBegun());
     if (!mayBeHeld) return undefined;
     const read = async (): Promise<Decision | undefined> => {
       if (!(await mayBeHeld)) return undefined;

@@ -19,7 +19,7 @@ import type { EntityServices } from "../../data/partitions/services.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { isMoved } from "../../data/partitions/partition-log.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
-import type { Execution } from "../../data/partitions/in-flight.ts";
+import type { InFlight } from "../../data/partitions/in-flight.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
@@ -27,7 +27,7 @@ import { PostponedCommands, type OpenCommand, type Postponement } from "./postpo
 import { sendersId, workKey } from "./command-letters.ts";
 import type { ActiveKey } from "./active-key.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
-import { Postponed, type Admission } from "./stored-attempts.ts";
+import { Postponed, type Admission } from "./command-item.ts";
 
 /** The partition whose durable commands are executed. */
 export interface LaneContext extends ExecutionContext {
@@ -38,7 +38,7 @@ export interface LaneContext extends ExecutionContext {
 interface Waiting {
   readonly key: string;
   readonly after: number;
-  readonly execution: Execution;
+  readonly execution: InFlight;
   readonly sinceMs: number;
   go(): void;
 }
@@ -67,7 +67,7 @@ export class DurableCommands {
   /** The sequence of this owner's first command, if several owners have died since it was first executed. */
   #suspect: number | undefined;
   #waiting: Waiting[] = [];
-  #execution: Execution | undefined;
+  #execution: InFlight | undefined;
   /** The name of the command that waits for the end of a halt. */
   #halted: string | undefined;
   #begun = false;
@@ -85,7 +85,7 @@ export class DurableCommands {
   }
 
   /** Resolves when the key's durable commands up to sequence `after` have ended, or when `execution` is canceled. */
-  async passed(key: string, after: number, execution: Execution): Promise<void> {
+  async passed(key: string, after: number, execution: InFlight): Promise<void> {
     if (this.#hasPassed(key, after)) return;
     const sinceMs = nowMs();
     await new Promise<void>((go) => this.#waiting.push({ key, after, execution, sinceMs, go }));
@@ -112,6 +112,7 @@ export class DurableCommands {
 
   haltsChanged(): void {
     this.#postponed.wake("halt");
+    this.#postponed.wake("loop");
   }
 
   /** Call periodically. Releases canceled waiters, and checks whether a long-awaited command still exists. */
@@ -347,19 +348,33 @@ export class DurableCommands {
       const { name, recipient: key = "" } = envelope;
       const command = readSentCommand(envelope);
       const { entity, partition, host } = this.#context;
-      const isOlder = envelope.sentAt < this.#startedUs && this.#inherited++ < MAX_INHERITED;
-      const effects = this.#services.runtime.workEffects({
+      const isOlder = envelope.sentAt < this.#startedUs;
+      const isRetry = sendersId(command.id) !== command.id;
+      const isInherited = (isOlder && this.#inherited++ < MAX_INHERITED) || isRetry;
+      const records = this.#services.runtime.workRecords({
         kind: "command",
         owner: entity,
         source: `agent:${entity}`,
         key: workKey(envelope),
         name,
         partition,
+        sequence,
         isStored: true,
-        isInherited: isOlder || sendersId(command.id) !== command.id,
+        isInherited,
         hasEnded: () => host.closed.aborted,
       });
-      return { command, envelope, key, name, sequence, previous, data, effects };
+      return {
+        command,
+        envelope,
+        key,
+        name,
+        sequence,
+        previous,
+        data,
+        records,
+        isOlder,
+        isInherited,
+      };
     } catch (error) {
       this.#services.runtime.metrics.badMessages.with({ code: "BAD_MESSAGE" }).value++;
       this.#context.log.warn({ err: error, sequence }, "unreadable durable command passed over");

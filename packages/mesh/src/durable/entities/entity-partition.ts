@@ -12,9 +12,10 @@ import { executionOf } from "../../data/partitions/command.ts";
 import type { PartitionContext } from "../../data/partitions/hosted-partition.ts";
 import type { Outcome } from "../../data/partitions/record.ts";
 import { isMoved, moved } from "../../data/partitions/partition-log.ts";
-import type { Execution } from "../../data/partitions/in-flight.ts";
+import type { InFlight } from "../../data/partitions/in-flight.ts";
 import type { CommandLetters } from "./command-letters.ts";
 import type { StatedCommands } from "./stated-commands.ts";
+import { commandExecutor, type CommandExecutor } from "./command-item.ts";
 
 const SWEEP_MS = 1_000;
 /** A command that has run for this long is finished here even if its partition moves. */
@@ -25,9 +26,10 @@ export class EntityPartition extends HostedPartition implements LaneContext {
   readonly handlers: ReadonlyMap<string, CommandHandler>;
   readonly letters: CommandLetters;
   readonly stated: StatedCommands;
+  readonly executor: CommandExecutor;
   unrecorded: ExecutionContext["unrecorded"];
   readonly keys: ActiveKeys;
-  readonly slow = new Map<Execution, SlowCommand>();
+  readonly slow = new Map<InFlight, SlowCommand>();
   #hasNotes: Promise<boolean> | undefined;
   readonly #stopping = new AbortController();
   #lane: DurableCommands | undefined;
@@ -47,6 +49,7 @@ export class EntityPartition extends HostedPartition implements LaneContext {
     this.handlers = handlers;
     this.letters = letters;
     this.stated = stated;
+    this.executor = commandExecutor(host.services.runtime, this.entity);
     this.keys = new ActiveKeys(this, passivateMs);
   }
 
@@ -116,13 +119,16 @@ export class EntityPartition extends HostedPartition implements LaneContext {
     return this.underway.idle().then(ignore);
   }
 
-  /** Cancels the commands that outlast the drain's limit. A command that waits for a model gets the longer limit. */
-  drain({ workMs, effectsMs }: DrainLimits): void {
+  /** Cancels the commands that outlast the drain's limit. A direct command that waits for a model gets the longer limit. */
+  drain(limits: DrainLimits): void {
     const { underway } = this;
-    void settledWithin(underway.idle(), workMs).then(async () => {
-      underway.cancelAll(moved(this), ({ scope }) => scope?.receiving === true);
-      await settledWithin(underway.idle(), effectsMs - workMs);
-      return underway.cancelAll(moved(this));
+    const { workMs, effectsMs } = limits;
+    const idle = underway.idle();
+    void this.executor.drain(moved(this), limits, idle);
+    void settledWithin(idle, workMs).then(async () => {
+      underway.cancelAll(moved(this), ({ scope }) => Boolean(scope?.durable || scope?.receiving));
+      await settledWithin(idle, effectsMs - workMs);
+      return underway.cancelAll(moved(this), ({ scope }) => scope?.durable === true);
     });
   }
 
@@ -164,7 +170,7 @@ export class EntityPartition extends HostedPartition implements LaneContext {
   }
 
   /** Executes a direct command after the durable commands that its caller sent earlier. */
-  async #executeDirect(arrived: Arrived, execution: Execution): Promise<Outcome> {
+  async #executeDirect(arrived: Arrived, execution: InFlight): Promise<Outcome> {
     // Start loading this key now, because the waiting durable commands load their keys only one at a time.
     if (arrived.command.after > this.journal.cursor) this.keys.use(arrived.key);
     await this.#lane?.passed(arrived.key, arrived.command.after, execution);

@@ -1,6 +1,6 @@
 import type { Agent, Command, Entity } from "@plexus/core";
 import { type z } from "zod";
-import { type EntityContext } from "../../runtime/attempts/command-scope.ts";
+import { type EntityContext } from "./command-context.ts";
 
 /** The handler of one command. */
 export type EntityHandler<E extends Entity, C extends Command> = (

@@ -8,7 +8,7 @@ import {
   type WaitReason,
 } from "@plexus/core";
 import type { Arrived } from "../../data/partitions/command.ts";
-import type { WorkEffects } from "../../runtime/sends/work-effects.ts";
+import type { WorkRecords } from "../../runtime/work-records.ts";
 
 /** The next execution of a durable command that has to wait, and the error that says why. */
 export interface Postponement extends NextAttempt {
@@ -23,7 +23,11 @@ export interface OpenCommand extends Arrived {
   readonly previous: number;
   /** The command as it is stored. */
   readonly data: Uint8Array;
-  readonly effects: WorkEffects;
+  readonly records: WorkRecords;
+  /** True if the command was sent before this owner began, so that another may have tried it. */
+  readonly isOlder: boolean;
+  /** True if the records are looked for before the handler starts. */
+  readonly isInherited: boolean;
   postponed?: Postponement;
 }
 
@@ -109,7 +113,7 @@ export class PostponedCommands {
   /** Forgets a command that has ended, and makes the next command of its key due. */
   remove(command: OpenCommand): void {
     const hasWaited = this.#all.delete(command);
-    command.effects.unpin(this.#all);
+    command.records.unpin(this.#all);
     if (!hasWaited) return;
     this.#bytes -= command.data.length + BYTES_PER_COMMAND;
     this.#byKey.get(command.key)!.shift();

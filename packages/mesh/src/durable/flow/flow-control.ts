@@ -33,6 +33,7 @@ import { SlotLending, type Parent } from "./slot-lending.ts";
 import type { Verdict } from "./slots.ts";
 import type { KeyAddress } from "./record.ts";
 import { Sweep } from "./sweep.ts";
+import { keyHold } from "../../base/drain-limits.ts";
 
 /** The parts of a task's execution that flow control uses. */
 export interface FlowRun extends Parent {
@@ -49,7 +50,6 @@ export interface FlowRun extends Parent {
 
 /** The broker redelivers a task that waits for its flow key after this time, in case no host with flow control is left to wake it. */
 const PARKED_MS = { untilEnded: 86_400_000, perAttempt: 600_000 };
-const LINGER_MS = 10_000; // limits how long a hung handler can block its key
 const NO_ROOM: NextAttempt = { delayMs: 500, attempt: 1, refusals: { postponed: 1, since: 0 } };
 
 /** Starts a worker's tasks only as their flow keys' limits allow. A task that must wait goes back to the broker, and holds no slot. */
@@ -110,7 +110,7 @@ export class FlowControl {
   outlast(run: FlowRun, handling: unknown): Promise<unknown> | undefined {
     const address = this.#asked.get(run);
     if (!address || this.#keys.rule(address.capability).perAttempt) return undefined;
-    return settledWithin(Promise.allSettled([handling]), LINGER_MS);
+    return settledWithin(Promise.allSettled([handling]), keyHold.ms);
   }
 
   /** Call before the ack. Frees the task's slot in its flow key's limit, if no longer needed. Undefined if it has none. Never rejects. */

@@ -2,7 +2,6 @@ import { DEFAULT_TENANT, isMeshError, currentWork, type Work } from "@plexus/cor
 import { afterStallCheck, senderOf } from "../../runtime/send-once.ts";
 import { Handle, type TaskHandle } from "../tasks/handle.ts";
 import { startOf, type SubmitOptions } from "../tasks/submit-options.ts";
-import { scopeOf } from "../../runtime/handler-context.ts";
 
 interface Route<H> {
   /** Undefined if the agent's contract is unknown. */
@@ -21,8 +20,7 @@ export async function submitOnce<H extends TaskHandle>(
   route: Route<H>,
 ): Promise<H> {
   const work = currentWork();
-  const scope = scopeOf(work);
-  const isListener = scope?.once !== undefined;
+  const isListener = work.task?.once !== undefined;
   const once = senderOf(work, options.key);
   if (once === undefined) return afterStallCheck(work, () => route.submit(work, input, options));
   let submitAgain: (() => Promise<H>) | undefined;
@@ -51,8 +49,8 @@ export async function submitOnce<H extends TaskHandle>(
     },
     replayed(key, value) {
       submitAgain = () => {
-        const text = `The result of an earlier execution's task of ${name} has expired, and the handler asks for it. The task is submitted again.`;
-        scope?.log.warn({ task: id }, text);
+        const text = `The result of an earlier execution's task ${id} of ${name} has expired, and the handler asks for it. The task is submitted again.`;
+        work.execution?.records.warn(text);
         return route.submit(work, value, { ...options, key, anyInput: true });
       };
     },

@@ -7,9 +7,10 @@ import {
   currentWork,
   isMeshError,
   toMs,
+  needing,
+  isSecret,
   type Agent,
   type Grant,
-  needing,
   type Right,
   type RunChild,
   type Work,
@@ -47,7 +48,6 @@ import { Offers, type Wanted } from "../tasks/offers.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { TaskStatus } from "../tasks/status.ts";
 import { durableCapability, type SubmitOptions } from "../tasks/submit-options.ts";
-import { isSecret } from "../../runtime/sends/follow-up.ts";
 import { submitOnce } from "./submit-once.ts";
 import { Tasks, type TaskOptions } from "../workers/tasks.ts";
 import { wake } from "../tasks/requeue.ts";

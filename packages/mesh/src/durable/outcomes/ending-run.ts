@@ -1,4 +1,4 @@
-import type { Capability, ResolvedDurability } from "@plexus/core";
+import type { Capability, ResolvedDurability, Envelope } from "@plexus/core";
 import type { TaskMetrics } from "../../base/metrics/metrics.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
@@ -29,6 +29,9 @@ export interface EndingRun {
   readonly address: TaskAddress;
   readonly delivered: Delivery;
   readonly ledger: TaskLedger;
+  /** This and `durability` are missing if the message is no task that the agent takes. */
+  readonly envelope?: Envelope;
+  readonly durability?: ResolvedDurability;
   /** The indexes of the events that the stop of a cascade has taken out of the group. */
   stoppedEvents?: readonly number[];
   readonly ownership: Pick<

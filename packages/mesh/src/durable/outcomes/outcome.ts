@@ -8,8 +8,6 @@ import {
   type WorkOutcome,
   type Envelope,
   type NextAttempt,
-  type ResolvedRetry,
-  type WorkFacts,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import {
@@ -37,6 +35,7 @@ import { keptHeaders, resultHeaders } from "./ending-headers.ts";
 import type { EndingRun } from "./ending-run.ts";
 import { historyWith, queueAttempt } from "./later-attempt.ts";
 import { publishLetterEvent } from "./letter-event.ts";
+import type { ItemFacts } from "../../runtime/executor/work-item.ts";
 
 const MAX_TEXT = 300;
 const UNSCHEDULED_POLL_MS = 60_000;
@@ -47,7 +46,6 @@ export class TaskOutcome {
   readonly #run: EndingRun;
   /** The task's envelope, whose trace and parents are copied into the result. */
   #task: Envelope | undefined;
-  #policy = ONE_ATTEMPT;
   /** The size of the input. Undefined if the message is not a task that this agent takes. */
   #bytesIn: number | undefined;
 
@@ -75,29 +73,26 @@ export class TaskOutcome {
     tally.bytesOut += bytesOut;
   }
 
-  /** Called when the handler starts. Only from then on can a failure lead to another attempt. */
-  started(envelope: Envelope, policy: ResolvedRetry): void {
+  /** Called when the handler starts. */
+  started(envelope: Envelope): void {
     this.#task = envelope;
-    this.#policy = policy;
   }
 
-  facts(): WorkFacts {
-    const { attempt, delivered, address, key, owner } = this.#run;
+  facts(): ItemFacts {
+    const { delivered, address, key, owner, envelope, durability } = this.#run;
     const { agent, capability, id } = address;
     return {
-      kind: "task",
-      owner: agent,
       title: `task ${id} of ${agent}.${capability}`,
+      handler: `${agent}.${capability}`,
       fields: { agent, capability, task: id },
       isPersonal: key !== undefined,
       isQueued: true,
-      attempt,
-      history: this.history(),
       answerable: true,
-      patience: patienceOf(callerOf(delivered), policyOf(delivered, this.#policy)),
-      leftMs: this.#task
-        ? deadlineOf(this.#task, delivered, owner.services.store.clock) - nowMs()
-        : 0,
+      patience: patienceOf(
+        callerOf(delivered),
+        policyOf(delivered, durability?.retry ?? ONE_ATTEMPT),
+      ),
+      leftMs: envelope ? deadlineOf(envelope, delivered, owner.services.store.clock) - nowMs() : 0,
     };
   }
 
@@ -236,7 +231,8 @@ export class TaskOutcome {
   /** Handles an outcome that cannot be encoded or is too large: a value fails the task, and an error loses its details. */
   async #recordLess(outcome: WorkOutcome, why: MeshError): Promise<void> {
     if (!("error" in outcome)) {
-      logAttempt(this.#run.owner.services.runtime.log, this.facts(), why);
+      const { owner, attempt } = this.#run;
+      logAttempt(owner.services.runtime.log, { ...this.facts(), attempt }, why);
       await this.giveUp(why);
       return;
     }

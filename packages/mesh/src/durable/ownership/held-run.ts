@@ -5,6 +5,7 @@ import type { TaskServices } from "../tasks/services.ts";
 import type { MovedTasks } from "../tenants/moved-tasks.ts";
 import type { LaneHistory } from "./lane-history.ts";
 import type { WorkerPeers } from "./worker-peers.ts";
+import type { Execution } from "../../runtime/executor/execution.ts";
 
 /** The parts of the worker that `TaskOwnership` uses. */
 export interface OwningWorker {
@@ -27,11 +28,10 @@ export interface HeldRun {
   /** True if the handler only waits for work that is recorded elsewhere. */
   readonly follows: boolean;
   readonly permit: Permit | undefined;
-  readonly scope?:
-    | {
-        readonly sends?: { interrupted(): Promise<void> };
-        readonly forwarded: Promise<void> | undefined;
-      }
+  readonly execution:
+    | (Pick<Execution, "keepResults"> & {
+        readonly task: { readonly forwarded: Promise<void> | undefined };
+      })
     | undefined;
   cancel(reason: MeshError): void;
   acknowledge(task: TaskFate): void;

@@ -2,7 +2,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import {
   allowUnhandled,
   canceledError,
-  settledWithin,
   type NextAttempt,
   type RepeatCause,
   type StoredWork,
@@ -14,7 +13,7 @@ import { noteRepeat } from "../../runtime/repeats.ts";
 import { SUSPECT_FROM } from "../../runtime/suspects/quarantine.ts";
 import { Claim, type Verdict } from "./claim.ts";
 import { otherCopy, type Copy } from "./copies.ts";
-import { EffectGate } from "./effect-gate.ts";
+import { EffectGate } from "../../runtime/executor/effect-gate.ts";
 import type { HeldRun, OwningWorker, TaskFate } from "./held-run.ts";
 import type { Sighting } from "./lane-history.ts";
 import { EVENT, RECHECK } from "../tasks/message.ts";
@@ -37,7 +36,6 @@ import { allPool } from "../tenants/retirement.ts";
 
 const REGISTER_MS = 1_000; // by then, new hosts know of one that has reconnected
 const RECORD_MS = 1_000; // for the record of a handler's sends, before its task is returned
-const LAST_STEP_MS = 1_000; // time for a handler to return after its last effect, once a drain has timed out
 
 /** An execution's ownership of its task, from checking whether it may start until the delivery is acknowledged or returned. */
 export class TaskOwnership {
@@ -46,6 +44,8 @@ export class TaskOwnership {
   /** True if another execution may have recorded effects or the result. */
   contested: boolean;
   past = NO_PAST;
+  /** Lets an effect start after confirming that no other execution has taken over the task. */
+  readonly gate = new EffectGate(() => this.#confirm());
   #stage = 0;
   readonly #owner: OwningWorker;
   readonly #run: HeldRun;
@@ -55,13 +55,11 @@ export class TaskOwnership {
   /** True if the broker may have forgotten an earlier delivery. */
   readonly #mayBeForgotten: boolean;
   #sighting: Sighting = "new";
-  #gate: EffectGate | undefined;
   #phase: "taken" | "handling" | "concluding" = "taken";
   /** The reason why this execution repeats an earlier one. Cleared once the repeat is counted in the metrics. */
   #uncounted: RepeatCause | undefined;
   /** The pending decision on which execution keeps the task. Set if the handler was started while a silent instance delays the decision. */
   #verdict: Promise<Verdict> | undefined;
-  #leaving: NodeJS.Timeout | undefined;
   /** Set once this execution has lost or returned its task. */
   #loss: MeshError | undefined;
 
@@ -76,11 +74,6 @@ export class TaskOwnership {
       delivered.deliveries > 1 ||
       delivered.header(RECHECK) !== undefined ||
       owner.lanes.contested.has(run.address.id);
-  }
-
-  /** The number of effects that have started and are not recorded yet. */
-  get effectsUnderway(): number {
-    return this.#gate?.underway ?? 0;
   }
 
   get standing(): ExecutionRank {
@@ -195,15 +188,9 @@ export class TaskOwnership {
   }
 
   /** `limit` is the capability's `deliveries`. `ofServices` counts a forwarded handler's deaths. */
-  deathCount(limit: number, ofServices = 0): StoredWork {
-    const { agent } = this.#owner;
-    const { address } = this.#run;
-    return {
-      deaths: this.past.lost + ofServices,
-      limit,
-      describe: () => `task ${address.id} of ${agent}.${address.capability}`,
-      countDeath: (counts) => this.#countDeath(counts),
-    };
+  deathCount(limit: number, ofServices = 0): Omit<StoredWork, "describe"> {
+    const deaths = this.past.lost + ofServices;
+    return { deaths, limit, countDeath: (counts) => this.#countDeath(counts) };
   }
 
   #countDeath(counts: boolean): Promise<unknown> | undefined {
@@ -229,7 +216,7 @@ export class TaskOwnership {
     this.#claim.began = this.#hasEvent;
     const judged = (verdict?: Verdict): void => {
       // Do not count this as a repeated execution if the handler was stopped before its first effect and left the task to another.
-      if (verdict === "own" || (!this.released && !this.#gate?.held)) this.#count();
+      if (verdict === "own" || (!this.released && !this.gate.held)) this.#count();
     };
     this.#verdict.then(judged, () => judged());
   }
@@ -240,11 +227,6 @@ export class TaskOwnership {
     if (this.released) return undefined;
     this.#count();
     return failed && this.#claim.standing.owns ? this.#confirm() : undefined;
-  }
-
-  /** Runs an effect, after confirming that no other execution has taken over the task. */
-  async effect<T>(work: () => Promise<T>, isNested = false): Promise<T> {
-    return (this.#gate ??= new EffectGate()).pass(() => this.#confirm(), work, isNested);
   }
 
   get stalls(): number {
@@ -269,7 +251,7 @@ export class TaskOwnership {
 
   /** Call before the next attempt is queued. */
   yieldToRetry(): void {
-    (this.#gate ??= new EffectGate()).yieldToRetry();
+    this.gate.yieldToRetry();
   }
 
   /** Awaits a write. A slow write suggests that heartbeats were delayed too, so ownership must be checked again. */
@@ -300,30 +282,16 @@ export class TaskOwnership {
 
   /** Returns the task to the queue for another host. Only a forwarded handler is waited for. */
   handBack(reason: MeshError, why: Mark): void {
-    const { delivered, scope } = this.#run;
-    if (scope?.forwarded) void scope.forwarded.then(() => this.handBack(reason, why));
+    const { delivered, execution } = this.#run;
+    const forwarded = execution?.task.forwarded;
+    if (forwarded) void forwarded.then(() => this.handBack(reason, why));
     else if (this.#release()) {
       const mark = this.#phase === "taken" ? undefined : why;
       const leave = () => giveBack(this.#owner.services, delivered, mark);
-      const recording = scope?.sends?.interrupted();
-      const leaving = recording ? settledWithin(recording, RECORD_MS).then(leave) : leave();
+      const leaving = execution?.keepResults(undefined, RECORD_MS)?.then(leave) ?? leave();
       void leaving.then(() => this.#run.ended());
     }
     this.#stop(reason);
-  }
-
-  /** Like {@link handBack}, but first lets running effects be recorded. Spares a handler that waits for a model outside an effect. */
-  handOn(reason: MeshError, receiving = false): void {
-    if (!this.#gate?.underway)
-      return receiving ? undefined : this.handBack(reason, "drain_timeout");
-    const gate = this.#gate;
-    gate.close(() => {
-      if (gate.underway > 0 || this.released) return;
-      if (gate.held > 0) return this.handBack(reason, "stopped");
-      this.#leaving ??= setTimeout(() => {
-        if (this.#phase !== "concluding") this.handBack(reason, "drain_timeout");
-      }, LAST_STEP_MS);
-    });
   }
 
   /** Asks the broker to redeliver the same message later, because the queue has no room for a new one. Frees the slot. */
@@ -357,7 +325,7 @@ export class TaskOwnership {
   /** Applies the decision on which execution keeps the task. If this one has lost, it finishes its running effects and then stops. */
   #obey(verdict: Verdict): void {
     if (verdict === "own") return;
-    const gate = (this.#gate ??= new EffectGate());
+    const { gate } = this;
     const text = `Task ${this.#run.address.id} has ended, or another instance has taken it over.`;
     this.#loss = canceledError(text);
     const leave = (): void => {
@@ -378,7 +346,7 @@ export class TaskOwnership {
   #stop(reason: MeshError): void {
     this.#loss ??= reason;
     this.#run.cancel(reason);
-    (this.#gate ??= new EffectGate()).refuse(reason);
+    this.gate.refuse(reason);
   }
 
   #count(): void {
@@ -396,7 +364,6 @@ export class TaskOwnership {
   /** Marks the delivery as released. Returns true only on the first call. */
   #release(): boolean {
     if (this.released) return false;
-    clearTimeout(this.#leaving);
     this.released = true;
     this.#run.permit?.end();
     return true;

@@ -16,17 +16,13 @@ import {
   toMs,
   traceOrigin,
   type Work,
+  type PersonWait,
+  type WaitEnd,
 } from "@plexus/core";
 import { z } from "zod";
 import { problemOf } from "../../base/json-schema-problem.ts";
 import { aboutWhom } from "../../base/key.ts";
-import {
-  awaitPerson,
-  askerOf,
-  type PersonWait,
-  type Asker,
-  type WaitEnd,
-} from "../../runtime/attempts/person-waits.ts";
+import { awaitPerson, askerOf, type Asker } from "../../runtime/executor/person-waits.ts";
 import type { Session } from "../../session.ts";
 import { checkName, checkPeople, checkSize, invalid } from "./checks.ts";
 import { detach, removeDependent, removeReader, withReader } from "./dependents.ts";
@@ -39,7 +35,7 @@ import { isUnread } from "./retention.ts";
 import { digest } from "./known-threads.ts";
 import { REPLACED, post, type Posting, type Request } from "./versions.ts";
 import { closedOf, expiryOf, tenantOf, viewOf, type Sources } from "./view.ts";
-import { ledgerOf, scopeOf } from "../../runtime/handler-context.ts";
+import { ledgerOf } from "../../runtime/handler-context.ts";
 
 /** The polling interval while waiting for an answer. A cluster can lose a change notification, and a rule may have been added. */
 const REREAD_MS = 5_000;
@@ -103,8 +99,7 @@ export class Asking {
         ...(handled && { task: handled }),
       },
       tenant,
-      about:
-        options.about === undefined ? scopeOf(work)?.about : escapeKey(aboutWhom(options.about)),
+      about: options.about === undefined ? work.task?.about : escapeKey(aboutWhom(options.about)),
       cascade: trailOf(work),
       to: checkPeople(to),
       remindMs,
@@ -192,7 +187,7 @@ export class Asking {
     terms: Pick<PersonWait, "hasOwnSignal">,
   ): Promise<QuestionAnswer<A>> {
     const signal = AbortSignal.any([this.#session.ended, ...(given ? [given] : [])]);
-    const effects = scopeOf(work)?.effectKeys ?? [];
+    const effects = work.request?.effectKeys ?? [];
     const wait: PersonWait = {
       question: id,
       end: this.#endOf(id),
@@ -320,7 +315,7 @@ export class Asking {
 function unlessLeftOver(work: Work, note: Note): Note {
   const { task, askedAt } = note.asked!;
   const scope = askerOf(work)?.scope;
-  const isLeftOver = scope && scope.id === task && scope.isOfEarlierTask?.(askedAt);
+  const isLeftOver = scope && scope.id === task && work.task?.isOfEarlierTask(askedAt);
   return isLeftOver ? { ...note, abandoned: "The task that asked it has expired." } : note;
 }
 

@@ -1,23 +1,23 @@
 import {
   MeshError,
   STREAM_FULL,
-  isDoubtful,
   isMeshError,
   patienceOf,
   resolveRetry,
   withRootCause,
+  keptOf,
+  outageOf,
+  isDoubtful,
   type Patience,
   type NextAttempt,
-  keptOf,
   type Topic,
-  type WorkFacts,
-  outageOf,
 } from "@plexus/core";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type { NamedSubscribeOptions } from "../../messaging/topics/stored-event.ts";
 import type { EventLetters } from "./event-letters.ts";
 import { ACK } from "./lane.ts";
 import { RETRIES, type OpenEvent } from "./open-event.ts";
+import type { ItemFacts } from "../../runtime/executor/work-item.ts";
 
 const GIVE_UP_AGAIN_MS = 1_000;
 
@@ -65,15 +65,11 @@ export class EventFailures {
     return this.#givenUp;
   }
 
-  facts({ attempt, history, delivery: { sequence } }: OpenEvent): WorkFacts {
+  facts({ attempt, delivery: { sequence } }: OpenEvent): ItemFacts {
     const [topic, subscription] = [this.#topic.name, this.#subscription];
     return {
-      kind: "subscriber",
-      owner: subscription,
       title: `event ${sequence} of ${topic} for ${subscription}`,
       fields: { topic, subscription, sequence, deliveries: attempt },
-      attempt,
-      history,
       answerable: true,
       patience: this.patience,
     };
@@ -94,7 +90,7 @@ export class EventFailures {
   /** Stores the dead letter. Resolves with the reply to the broker, and never rejects. */
   async giveUp(event: OpenEvent, error: MeshError): Promise<Uint8Array> {
     const { metrics, log } = this.#services.runtime;
-    const { fields: about, attempt } = this.facts(event);
+    const [{ attempt }, about] = [event, this.facts(event).fields];
     const { sequence } = event.delivery;
     const [code, message] = [error.code, withRootCause(error)];
     this.add(event, error);

@@ -8,10 +8,10 @@ import type { EventLetter } from "../dead-letters/dead-letter.ts";
 import { contentOf, inputOwner } from "../tasks/large-values.ts";
 import type { Encodable } from "../tasks/message.ts";
 import type { EventRecords } from "./event-records.ts";
-import type { ReadEvent } from "./event-scope.ts";
 import { LetterQueue, type LetterTask } from "../dead-letters/letter-queue.ts";
 import type { RetryConsumer, RetryTaker } from "../dead-letters/retry-consumer.ts";
 import { RETRIES, type OpenEvent } from "./open-event.ts";
+import type { ReadEvent } from "../../messaging/topics/stored-event.ts";
 
 /**
  * The dead letters of a named subscription. Each is stored as a task's dead letter, so a retry queues it as a task. The subscription's

@@ -10,6 +10,8 @@ import { formatHistory, parseHistory, type FailedAttempt } from "../tasks/messag
 import { NOTE } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { PINNED, taskId } from "../../transport/tasks/task-lane.ts";
+import { CallCounts } from "../flow/call-counts.ts";
+import type { CountReturn } from "../../runtime/message-chains.ts";
 
 /** The record of an open event that the members of a subscription share. */
 export interface EventNote {
@@ -50,6 +52,7 @@ export class EventRecords {
   #opened: Promise<boolean> | undefined;
   #refusedUntilMs = -Infinity;
   #hasWarned = false;
+  #counts: CallCounts | undefined;
 
   /** @param sweep makes this process delete the records that are no longer needed, from then on */
   constructor(services: TaskServices, owner: RecordOwner, sweep: () => void) {
@@ -140,6 +143,14 @@ export class EventRecords {
   write<T>(write: () => Promise<T>, unneeded: () => boolean): Promise<T> {
     return this.services.retryUntilDecided(write, { unneeded, refused: () => undefined });
   }
+
+  /** Counts a return of a loop at the broker, or in this process if it may keep no records. */
+  readonly countReturn: CountReturn = async (key, calls) => {
+    if (!(await this.open()))
+      return this.services.runtime.chains.tally.returns(undefined)(key, calls);
+    this.#counts ??= new CallCounts(this.services);
+    return (await this.#counts.add({ key, calls, messages: 1 })) <= calls;
+  };
 
   /** Keeps an event's records from being swept. Resolves with the sequence for {@link unpin}. */
   pin(partition: number, id: string): Promise<number> {

@@ -1,5 +1,4 @@
-import { ChurnSet, canceledError, type Topic, type MeshError } from "@plexus/core";
-import { keepResults } from "../../runtime/attempts/run-handler.ts";
+import { canceledError, type Topic, type MeshError } from "@plexus/core";
 import type { Cell } from "../../base/metrics/histogram.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type {
@@ -10,7 +9,9 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import { EventFailures } from "./event-failures.ts";
 import type { EventLetters } from "./event-letters.ts";
 import type { OpenEvent } from "./open-event.ts";
-import { EventAttempt, type Member, type Outcomes } from "./event-attempt.ts";
+import { EVENT_GATES, EventItem, failure, type Member, type Outcomes } from "./event-item.ts";
+import { Executor } from "../../runtime/executor/executor.ts";
+import type { DrainLimits } from "../../base/drain-limits.ts";
 
 const LAG_MS = 100; // time for the end of a halt to reach other processes
 
@@ -26,8 +27,8 @@ export class Executions implements Member {
   readonly handler: NamedEventHandler<Topic>;
   readonly outcomes: Outcomes;
   readonly #receivedCell: Cell;
-  readonly running = new ChurnSet<EventAttempt>();
-  /** Events whose turn has come, held back until a halt ends. */
+  readonly #executor: Executor<EventItem>;
+  /** The events whose handlers have called a halted agent. */
   readonly #halted: OpenEvent[] = [];
 
   constructor(
@@ -45,45 +46,35 @@ export class Executions implements Member {
     this.name = options.name;
     this.handler = handler;
     this.outcomes = outcomes;
+    this.#executor = new Executor<EventItem>(this.runtime, {
+      name: "subscriber",
+      owner: this.name,
+      halts: "process",
+      isStoppable: true,
+      awaitsCanceled: true,
+      gates: EVENT_GATES,
+    });
     this.#receivedCell = this.runtime.metrics.received.with({ topic: topic.name });
   }
 
   /** Runs the handler. A first delivery needs no request to the broker. */
   start(event: OpenEvent): void {
-    new EventAttempt(this, event).start();
+    const item = new EventItem(this, event);
+    this.#executor.execute(item).catch((thrown: unknown) => {
+      if (!item.released) void this.#executor.fail(item, failure(thrown, false));
+    });
   }
 
-  obeyHalts(): void {
-    const { halts } = this.runtime;
-    const scopes = Array.from(this.running, ({ scope }) => scope);
-    halts.cancelStopped(scopes, halts.stopProcess());
-    this.#goOn();
+  /** Starts the events again that a halted agent has refused. */
+  resume(): void {
+    for (const event of this.#halted.splice(0)) this.start(event);
   }
 
-  /** Hands back the events that a halt holds, now and from now on. */
-  drain(): void {
+  /** Hands back the events that a halt holds, and drains the executor. */
+  drain(limits: DrainLimits, idle: Promise<unknown>): Promise<boolean> {
     this.draining = true;
     for (const event of this.#halted.splice(0)) this.outcomes.handBack(event);
-  }
-
-  /** Cancels each handler and hands its event back, as soon as that wastes no model call and no running effect. */
-  handOn(): void {
-    for (const { event, scope } of this.running) {
-      scope.handOn(() => {
-        if (event.state !== "running") return;
-        scope.cancel(subscriptionEnded());
-        const keeping = keepResults(scope, scope.canceled);
-        if (keeping) void keeping.then(() => this.outcomes.handBack(event));
-        else this.outcomes.handBack(event);
-      });
-    }
-  }
-
-  /** Cancels all handlers, and resolves when they have ended. */
-  async cancel(): Promise<void> {
-    const running = [...this.running];
-    for (const { scope } of running) scope.cancel(subscriptionEnded());
-    for (const { handling } of running) await handling;
+    return this.#executor.drain(canceledError("The subscription has ended."), limits, idle);
   }
 
   countReceived(): void {
@@ -93,19 +84,10 @@ export class Executions implements Member {
   }
 
   /** Keeps an event during a halt. Heartbeats continue, so the halt uses up no deliveries. */
-  awaitResume(event: OpenEvent, refusal?: MeshError): void {
+  awaitResume(event: OpenEvent, refusal: MeshError): void {
     if (this.draining) this.outcomes.handBack(event);
     else this.#halted.push(event);
     // The halt has ended, but the refusing process may not know that yet, so retry shortly.
-    if (refusal && !this.runtime.halts.explain(refusal))
-      setTimeout(() => this.#goOn(), LAG_MS).unref();
+    if (!this.runtime.halts.explain(refusal)) setTimeout(() => this.resume(), LAG_MS).unref();
   }
-
-  #goOn(): void {
-    for (const event of this.#halted.splice(0)) this.start(event);
-  }
-}
-
-function subscriptionEnded(): MeshError {
-  return canceledError("The subscription has ended.");
 }

@@ -8,7 +8,7 @@ import {
   toTimerMs,
   type Topic,
 } from "@plexus/core";
-import { drainLimits, watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
+import { drainLimits, type DrainLimits } from "../../base/drain-limits.ts";
 import { Lifetime } from "../../base/lifetime.ts";
 import type { Cell } from "../../base/metrics/histogram.ts";
 import { countEvents } from "../../messaging/topics/event-count.ts";
@@ -35,7 +35,7 @@ import { ACK, Lane, NAK, type LaneOwner } from "./lane.ts";
 import { OpenEvent, RETRIES } from "./open-event.ts";
 
 const MIN_ACK_WAIT_MS = 300;
-const HAND_BACK_MS = 500; // time allowed for canceled handlers to end
+const HAND_BACK_MS = 500; // time allowed for the last events to return to the broker
 const REFUSED_MS = 1_000; // the pause before a member asks again for consumers that were refused
 const QUEUED_MS = 1_000; // how long an event waits for a slot before the member returns it to the broker
 
@@ -102,7 +102,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     this.#retries = letters.retries(this.#ackWaitMs, (address) => this.#pullRetries(address));
     this.#executions = new Executions(services, letters, topic, handler, options, {
       conclude: (event, answer) => this.#conclude(event, answer),
-      postpone: (event, ms) => this.#postpone(event, ms),
+      postpone: (...given) => this.#postpone(...given),
       handBack: (event) => void this.#handBack(event),
     });
     this.#drainLimits = drainLimits(options.drainTimeout);
@@ -129,7 +129,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     else this.#intake = new Intake(this.#lanes, this.#gate, this.#runtime.link);
     this.#intake?.update();
     this.#beats = setInterval(() => this.#beat(), this.#ackWaitMs / 3);
-    this.#ignoreHalts = this.#runtime.halts.watch(() => this.#executions.obeyHalts());
+    this.#ignoreHalts = this.#runtime.halts.watch(() => this.#haltsChanged());
     const refusals = await Promise.all(this.#lanes.map((lane) => lane.refusal()));
     const refusal = refusals.find((one) => one !== undefined);
     if (refusal === undefined) return this.#retries.watch();
@@ -185,8 +185,6 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   #leave(event: OpenEvent, state: "postponed" | "leaving" | "ended"): void {
     const hadSlot = event.state === "running";
     event.state = state;
-    event.permit?.end();
-    event.permit = undefined;
     clearTimeout(event.timer);
     if (hadSlot) this.#gate.release();
     this.#intake?.update(hadSlot);
@@ -209,7 +207,8 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   }
 
   /** Keeps an event for later. Heartbeats continue, so the broker counts no delivery. */
-  #postpone(event: OpenEvent, ms: number): void {
+  #postpone(event: OpenEvent, ms: number, endWait?: () => void): void {
+    event.endWait = endWait;
     if (this.#life.isStopping) return void this.#handBack(event);
     this.#leave(event, "postponed");
     this.#spare(event);
@@ -218,6 +217,17 @@ export class NamedSubscriber implements Subscription, LaneOwner {
       if (event.state === "postponed") this.admit(event);
     };
     event.timer = setTimeout(() => void wake(), ms);
+  }
+
+  /** An operator may have ended a halt, or have continued or stopped a paused loop. */
+  #haltsChanged(): void {
+    this.#executions.resume();
+    for (const event of this.#events) {
+      if (event.state !== "postponed" || event.history.at(-1)?.code !== "HALTED") continue;
+      clearTimeout(event.timer);
+      event.endWait?.();
+      this.admit(event);
+    }
   }
 
   /** Keeps further deaths from counting against an event that only waits here. A first delivery is not worth the write. */
@@ -337,6 +347,10 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     this.#recovering = false;
   }
 
+  get #events(): OpenEvent[] {
+    return this.#lanes.flatMap((lane) => lane.events);
+  }
+
   get #idle(): boolean {
     return this.#lanes.every((lane) => lane.idle);
   }
@@ -346,31 +360,21 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     this.#retries.close();
     await Promise.all(this.#lanes.map((lane) => lane.stop()));
     this.#ignoreHalts?.();
-    this.#executions.drain();
-    const events = () => this.#lanes.flatMap((lane) => lane.events);
-    for (const event of events())
-      if (event.state === "postponed" || event.permit?.pending) void this.#handBack(event);
-    const { workMs, effectsMs } = this.#drainLimits;
-    const reached = watchForBroker(this.#runtime.link, this.#idle ? 0 : workMs);
-    if (!(await this.#idleWithin(workMs))) {
-      for (const event of events()) if (event.state === "queued") void this.#handBack(event);
-      if (effectsMs > workMs && reached()) {
-        this.#executions.handOn();
-        await this.#idleWithin(effectsMs - workMs);
-      }
-      const canceled = this.#executions.cancel();
-      await Promise.all(events().map((event) => this.#handBack(event)));
-      await Promise.all([settledWithin(canceled, HAND_BACK_MS), this.#idleWithin(HAND_BACK_MS)]);
+    const handBack = (state: OpenEvent["state"]): void => {
+      for (const event of this.#events) if (event.state === state) void this.#handBack(event);
+    };
+    const idle = new Promise<void>((resolve) => (this.#onIdle = resolve));
+    const drained = this.#executions.drain(this.#drainLimits, idle);
+    handBack("postponed");
+    if (this.#idle) this.#onIdle?.();
+    if (!(await settledWithin(idle, this.#drainLimits.workMs))) handBack("queued");
+    if (!(await drained)) {
+      await Promise.all(this.#events.map((event) => this.#handBack(event)));
+      await settledWithin(idle, HAND_BACK_MS);
     }
     clearInterval(this.#beats);
     await this.#runtime.link.settle(); // make sure that the broker has received every acknowledgement
     await settledWithin(this.#records.flush(), HAND_BACK_MS);
     this.#onEnd();
-  }
-
-  /** Resolves true once no event is being handled, or false after `ms`. */
-  #idleWithin(ms: number): Promise<boolean> {
-    if (this.#idle) return Promise.resolve(true);
-    return settledWithin(new Promise<void>((idle) => (this.#onIdle = idle)), ms);
   }
 }

@@ -1,4 +1,4 @@
-import { settledWithin, type Permit, type Waiting } from "@plexus/core";
+import { settledWithin, type Waiting } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { FailedAttempt } from "../tasks/message.ts";
@@ -35,8 +35,8 @@ export class OpenEvent implements Waiting {
   readonly isUncounted = false;
   /** True if the event is a dead letter that holds up its partition until an operator decides. */
   isHeld = false;
-  /** Set while the event has a slot. */
-  permit: Permit | undefined;
+  /** Tells the metrics that a postponement has ended early. */
+  endWait: (() => void) | undefined;
   /** False if the stored note says that this delivery does not count. */
   counts = true;
   #noted: Promise<unknown> | undefined;

@@ -1,8 +1,8 @@
-import { isMeshError, type EffectRecord } from "@plexus/core";
-import type { EffectAttempt, EffectScope, WorkEffects } from "../../runtime/sends/work-effects.ts";
+import { isMeshError, type EffectRecord, type Scope } from "@plexus/core";
 import { EffectRecords } from "../workers/effect-records.ts";
-import { AttemptEffects } from "./attempt-effects.ts";
 import type { EventRecords } from "./event-records.ts";
+import type { EffectAttempt } from "../../runtime/work-records.ts";
+import { AttemptRecords } from "./attempt-records.ts";
 
 /** A subscription's event, a stored command or a follower's event. */
 interface OpenWork {
@@ -20,7 +20,7 @@ interface OpenWork {
 }
 
 /** Keeps the effects of work that is not a task in the task streams. Work without effects costs no request. */
-export class PinnedEffects implements WorkEffects {
+export class PinnedEffects {
   isUsed = false;
   readonly records: EventRecords;
   readonly work: OpenWork;
@@ -33,8 +33,8 @@ export class PinnedEffects implements WorkEffects {
     this.work = work;
   }
 
-  begin(scope: EffectScope, attempt: EffectAttempt): AttemptEffects {
-    return new AttemptEffects(this, scope, attempt);
+  begin(scope: Scope, attempt: EffectAttempt): AttemptRecords {
+    return new AttemptRecords(this, scope, attempt);
   }
 
   wasBegun(): Promise<boolean> | false {
@@ -84,10 +84,14 @@ export class PinnedEffects implements WorkEffects {
     this.#pinning.catch(() => undefined);
   }
 
-  unpin(waiting: Iterable<{ readonly effects: WorkEffects }> = []): void {
+  get isPinned(): boolean {
+    return this.#pinning !== undefined;
+  }
+
+  /** @param othersNeedPins true if earlier work of the partition is still open, and has records */
+  unpin(othersNeedPins = false): void {
     if (this.#pinning === undefined) return;
     const { records, work } = this;
-    const othersNeedPins = [...waiting].some(({ effects }) => effects.isUsed);
     const remove = async (sequence: number): Promise<void> => {
       if (othersNeedPins) await records.unpinOnly(work.partition, await work.id(), sequence);
       else records.unpin(work.partition, sequence);

@@ -1,4 +1,4 @@
-import { failedWorkAgent, scopeOf, token, topicAgent } from "@plexus/core";
+import { failedWorkAgent, keyScopeOf, token, topicAgent } from "@plexus/core";
 import type { FailedWork, WorkOwner } from "../../base/failed-work.ts";
 import type { NamedSubscriptions } from "../../messaging/topics/services.ts";
 import { ownerOf, runtimeOf } from "../../runtime/isolation.ts";
@@ -9,9 +9,9 @@ import { Sweeper } from "../values/sweeper.ts";
 import { taskServices, type TaskOptions } from "../workers/tasks.ts";
 import { EventRecords, type RecordOwner } from "./event-records.ts";
 import { NamedSubscriber } from "./named-subscriber.ts";
-import { WorkLetters, workId } from "../dead-letters/work-letters.ts";
-import { PinnedEffects } from "./pinned-effects.ts";
-import type { EffectOwner, WorkEffects } from "../../runtime/sends/work-effects.ts";
+import { WorkLetters } from "../dead-letters/work-letters.ts";
+import type { RecordedWork, WorkRecords } from "../../runtime/work-records.ts";
+import { HeldRecords } from "./held-records.ts";
 
 /**
  * Creates one connection's members of named subscriptions, and the effects and dead letters of its other work. It has its own clients for the task
@@ -32,7 +32,7 @@ export class Subscriptions implements NamedSubscriptions {
 
   member(...given: Parameters<NamedSubscriptions["member"]>): NamedSubscriber {
     const [, topic, , { name }] = given;
-    return new NamedSubscriber(this.records(topic.name, name, scopeOf(topic)), ...given);
+    return new NamedSubscriber(this.records(topic.name, name, keyScopeOf(topic)), ...given);
   }
 
   records(topic: string, subscription: string, source?: string): EventRecords {
@@ -45,23 +45,13 @@ export class Subscriptions implements NamedSubscriptions {
     });
   }
 
-  workEffects(work: EffectOwner): WorkEffects {
-    const { kind, owner, source, key, name, partition, isStored, isInherited } = work;
+  workRecords(work: RecordedWork): WorkRecords {
+    const { kind, owner, source } = work;
     const title = `A ${kind} of ${owner}`;
     const records = this.#workRecords.getOrInsertComputed(title, () =>
       this.#recordsOf({ agent: failedWorkAgent(kind, owner), capability: kind, title, source }),
     );
-    return new PinnedEffects(records, {
-      partition,
-      isStored,
-      isInherited,
-      isUncounted: true,
-      repeated: true,
-      id: async () => workId(records.agent, kind, key, name),
-      get ended() {
-        return work.hasEnded();
-      },
-    });
+    return new HeldRecords(records, work);
   }
 
   #recordsOf(owner: RecordOwner): EventRecords {

@@ -2,7 +2,6 @@ import { backoffMs, type Work } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { sendTaskControl } from "../../runtime/control/control-message.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import { scopeOf } from "../../runtime/handler-context.ts";
 
 const FIRST_MS = 1_000;
 const MAX_PAUSE_MS = 30_000;
@@ -43,12 +42,12 @@ export function notifyHeldLimits(
   runtime: Runtime,
   child: string,
 ): (() => void) | undefined {
-  const [scope, run] = [scopeOf(work), work.step?.run];
-  if (!scope?.executesTask && run === undefined) return undefined;
+  const [task, run] = [work.task, work.step?.run];
+  if (!task?.isHeld && run === undefined) return undefined;
   let timer: NodeJS.Timeout;
   let sent = { labels: "", pauseMs: 0, againMs: 0 };
   const look = (inMs: number): void => {
-    const labels = [...new Set([...(scope?.heldLimits() ?? []), ...(run?.heldLimits() ?? [])])];
+    const labels = [...new Set([...(task?.heldLimits() ?? []), ...(run?.heldLimits() ?? [])])];
     const same = labels.join() === sent.labels;
     if (labels.length > 0 && runtime.link.connected && (!same || nowMs() >= sent.againMs)) {
       const pauseMs = same ? Math.min(2 * sent.pauseMs, MAX_REPEAT_MS) : FIRST_LOOK_MS;

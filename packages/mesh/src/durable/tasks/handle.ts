@@ -45,7 +45,6 @@ import { noTask, type TaskWatch } from "./watch.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { findRun, renewWhileReceiving } from "./host-query.ts";
 import { clearResult } from "../../runtime/encrypted-task.ts";
-import { scopeOf } from "../../runtime/handler-context.ts";
 
 /** Options of waiting for a task. */
 export interface WaitOptions {
@@ -87,7 +86,7 @@ const DEFAULT_WAIT_MS = 300_000;
 
 /** Returns the default timeout of a wait. Inside a task it is unlimited, so that a child's long queue time cannot fail the parent. */
 export function defaultWaitMs(work: Work): number {
-  return scopeOf(work)?.executesTask ? MAX_TIMER_MS : DEFAULT_WAIT_MS;
+  return work.task?.isHeld ? MAX_TIMER_MS : DEFAULT_WAIT_MS;
 }
 
 /** Returns `id` if it is a well-formed task id, which rules out subject wildcards. Otherwise throws `NO_TASK`. */
@@ -230,17 +229,17 @@ export class Handle implements TaskHandle {
 
   /** Sends the task's events and result to `listener`, until the returned function is called. */
   follow(work: Work, { timeout, signal }: WaitOptions, listener: TaskListener): () => void {
-    const scope = scopeOf(work);
-    const parent = timeout === undefined && scope?.executesTask ? scope : undefined;
+    const { task } = work;
+    const parent = timeout === undefined && task?.isHeld ? work.request : undefined;
     const waitMs = toTimerMs(timeout ?? defaultWaitMs(work));
     const { services } = this.#owner;
     const { quorum, personalKeys } = services.runtime;
-    void scope?.addCancelLink(childLink(services, this.id));
+    void task?.addCancelLink(childLink(services, this.id));
     const unlink = linkToRun(work, services, this.id);
     // Tell the hosts that this code waits for the task, but only as its submitter, which is sure to have the permission.
     const stopNotifying = this.#capability && notifyAwaitedByRun(work, services.runtime, this.id);
     // With shared streams, every task host also has permission to tell the hosts about a wait.
-    const mayNotify = this.#capability ?? (!services.store.isolated && scope?.executesTask);
+    const mayNotify = this.#capability ?? (!services.store.isolated && task?.isHeld);
     const stopTracing = mayNotify ? notifyHeldLimits(work, services.runtime, this.id) : undefined;
     const checking = quorum.watch(waitMs, this.#owner.services.store.tasks);
     const stopRenewing = renewWhileReceiving(work, services.runtime, this.id);

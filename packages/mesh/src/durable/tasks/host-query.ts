@@ -9,7 +9,6 @@ import {
 import type { Pending } from "../../runtime/inbox.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
 import { controlFields } from "../../runtime/control/control-message.ts";
-import { scopeOf } from "../../runtime/handler-context.ts";
 import { nowMs } from "../../base/clock.ts";
 
 /** The data that two executions of the same task compare to decide which one continues. */
@@ -133,7 +132,7 @@ export function renewWhileReceiving(
   runtime: Runtime,
   task: string,
 ): (() => void) | undefined {
-  const scope = scopeOf(work);
+  const scope = work.request;
   if (!inAwaitedTool(work) && !(scope && scope.limitMs > scope.deadlineMs)) return undefined;
   let round: PromiseWithResolvers<void> | undefined;
   const onAnswer = (answer: unknown, end: () => void): void => {

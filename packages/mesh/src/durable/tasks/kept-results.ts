@@ -24,7 +24,6 @@ import { resultOwner } from "./large-values.ts";
 import { INPUT, finalState, readResult, resultFields } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import { placeOfThread, wantResult, wantedResult } from "./wanted-results.ts";
-import { scopeOf } from "../../runtime/handler-context.ts";
 
 /** The id that a submission's key leads to, and the fingerprint of its input. */
 export interface KeyedSubmission {
@@ -49,7 +48,7 @@ const UNAWAITED_MS = 600_000;
 
 /** The awaited results of the running node and of the running handler. */
 export function waitersOf(work: Work): readonly AwaitedResults[] {
-  return [work.step?.results, scopeOf(work)?.awaited()].filter((one) => !!one);
+  return [work.step?.results, work.execution?.awaited()].filter((one) => !!one);
 }
 
 /** A task, with the work that has submitted it or waits for it. */

@@ -20,7 +20,6 @@ import {
   type Work,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { scopeOf } from "../../runtime/handler-context.ts";
 import type { Peer } from "../../runtime/directory.ts";
 import {
   currentOfKey,
@@ -128,7 +127,6 @@ export class TaskSubmitter implements HandleOwner {
     const { services } = this;
     const { runtime, store } = services;
     const { subjects } = runtime;
-    const parent = scopeOf(work);
     const untilMs = nowMs() + toMs(options.timeout ?? SUBMIT_TIMEOUT_MS);
     const due = dueAt(options);
     const delayMs = due === undefined ? 0 : Math.max(0, due - Date.now());
@@ -156,7 +154,7 @@ export class TaskSubmitter implements HandleOwner {
     if (![undefined, "keep", "anew"].includes(options.ifCanceled)) {
       throw new MeshError("INVALID_INPUT", 'ifCanceled is "keep" or "anew".');
     }
-    if (key === undefined && options.detached !== true) parent?.noteUnrecorded();
+    if (key === undefined && options.detached !== true) work.execution?.noteUnrecorded();
     const whose = wanted ? ANY : contract.name;
     const owner = options.tenant ?? work.tenant ?? DEFAULT_TENANT;
     const plainId =
@@ -187,7 +185,7 @@ export class TaskSubmitter implements HandleOwner {
         outcome: found ? "DUPLICATE" : "ok",
         details: { id: found?.id ?? id },
       });
-      parent?.ledger?.sent("task", task.name, found?.id ?? id);
+      work.task?.ledger?.sent("task", task.name, found?.id ?? id);
       const keyed =
         key === undefined ? undefined : { id: firstId, input: inputHeader(print, owner) };
       const handle = new Handle(this, found?.id ?? id, !found, capability, !keyed, keyed);
@@ -253,7 +251,10 @@ export class TaskSubmitter implements HandleOwner {
         return withOwnId();
       // Store the parent's links to this task before the task itself, so that a crash between the two leaves no orphan.
       linkToRun(work, services, id);
-      await Promise.all([parent?.addCancelLink(childLink(services, id)), work.step?.run?.stored()]);
+      await Promise.all([
+        work.task?.addCancelLink(childLink(services, id)),
+        work.step?.run?.stored(),
+      ]);
     }
     if (blob) await services.retryUntilDecided(() => blob.keep(), { untilMs });
     let peer = this.#place(contract, name, due, options);
@@ -284,8 +285,8 @@ export class TaskSubmitter implements HandleOwner {
     }
     if (options.unattended) headers[UNATTENDED] = "1";
     else if (work.onWait.outlastsOutages) headers[UNATTENDED] = BY_PARENT;
-    else if (parent?.statedAttempts && leavesWaitOpen(options.retry, capability.durable))
-      parent.statedAttempts.submitted(id, task.name);
+    else if (work.task?.statedAttempts && leavesWaitOpen(options.retry, capability.durable))
+      work.task.statedAttempts.submitted(id, task.name);
     if (options.onBehalfOf?.length) headers[ON_BEHALF_OF] = options.onBehalfOf.join();
     if (key !== undefined) headers[INPUT] = inputHeader(print, owner);
     const start = key === undefined ? undefined : startOf(options);
@@ -343,7 +344,7 @@ export class TaskSubmitter implements HandleOwner {
     if (mayBeTaken && isTaken(await findResult())) return withOwnId();
     if (isSpared) await detach(services, id, untilMs);
     const isOffered = runtime.directory.candidates(contract.name, name).length > 0;
-    if (options.cancelWithParent) await parent?.addCancelLink(childLink(services, id)); // link again: the parent may be canceled by now
+    if (options.cancelWithParent) await work.task?.addCancelLink(childLink(services, id)); // link again: the parent may be canceled by now
     if (options.cancelWithParent) linkToRun(work, services, id);
     if (!isOffered) await this.#unhosted.warn(contract.name, name);
     const waits = blob && noHostForLarge(runtime, contract.name, name);
@@ -395,7 +396,7 @@ export class TaskSubmitter implements HandleOwner {
         this.services.runtime.spans?.sent(work, "task", id, agent, name) ?? outgoingTrace(work),
       ...content,
       seq: 1,
-      origin: scopeOf(work)?.agent,
+      origin: work.request?.agent,
     });
   }
 }

@@ -4,6 +4,7 @@ import {
   decodeCopy,
   isMeshError,
   validate,
+  Scope,
   type Entity,
   type ThreadCall,
   type ThreadKeeper,
@@ -11,7 +12,7 @@ import {
 import { outsideSchema } from "../../base/schema-issues.ts";
 import type { Arrived } from "../../data/partitions/command.ts";
 import type { HostedPartition } from "../../data/partitions/hosted-partition.ts";
-import { Scope, runInScope } from "../../runtime/handler-context.ts";
+import { runInScope } from "../../runtime/handler-context.ts";
 import type { StoredDelayedCommands } from "./delayed-commands.ts";
 import type { ThreadRooms } from "./thread-rooms.ts";
 
@@ -30,7 +31,7 @@ interface CommandBounds {
 
 /** Runs the handler of a thread's command, once there is memory for the thread. */
 export async function runCommand(
-  { host, entity, log, rooms, delayed }: CommandPartition,
+  { host, entity, rooms, delayed }: CommandPartition,
   keeper: ThreadKeeper,
   arrived: Arrived,
   { deadlineMs, signal, owned, assertServed }: CommandBounds,
@@ -67,10 +68,9 @@ export async function runCommand(
     audit: audit && ((event) => audit.received(envelope, { ...event, target: entity })),
   };
   // A run's messages belong to the request that started the run, but may outlive that request.
-  const scope = new Scope(envelope, Infinity, log);
-  scope.ended = true;
-  scope.onWait = ON_WAIT.submitted;
-  scope.agent = entity;
+  const terms = { deadlineMs: Infinity, onWait: ON_WAIT.submitted, agent: entity };
+  const scope = new Scope(envelope, terms);
+  scope.end();
   const traced = spans?.around(handler, scope, "run", host.contract, name);
   try {
     return await runInScope(scope, traced ?? handler, input, call);

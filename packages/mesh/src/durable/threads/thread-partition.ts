@@ -26,7 +26,7 @@ import type { PartitionTable } from "./partition-table.ts";
 import { ThreadRooms } from "./thread-rooms.ts";
 import { ThreadTable } from "./table.ts";
 import { ThreadWriter, type LastMessages, type WriterContext } from "./writer.ts";
-import type { Execution } from "../../data/partitions/in-flight.ts";
+import type { InFlight } from "../../data/partitions/in-flight.ts";
 import { StoredDelayedCommands, callOf } from "./delayed-commands.ts";
 import { runCommand } from "./thread-command.ts";
 import { forgotten } from "../../runtime/personal-keys.ts";
@@ -349,7 +349,7 @@ export class ThreadPartition
     this.#due.resume();
   }
 
-  async #carryOut(arrived: Arrived, execution: Execution): Promise<Outcome> {
+  async #carryOut(arrived: Arrived, execution: InFlight): Promise<Outcome> {
     const { key } = arrived;
     const canceled = new AbortController();
     execution.scope = { cancel: (reason) => canceled.abort(reason) };

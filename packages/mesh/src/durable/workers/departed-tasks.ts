@@ -1,5 +1,4 @@
-import { Semaphore, settledWithin } from "@plexus/core";
-import type { WaitEnd } from "../../runtime/attempts/person-waits.ts";
+import { Semaphore, settledWithin, type WaitEnd } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { wake } from "../tasks/requeue.ts";
 import type { TaskServices } from "../tasks/services.ts";

@@ -34,6 +34,7 @@ import { decodeRecord } from "./stored-record.ts";
 import type { TaskRoom } from "./task-room.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import { LEDGER, type TaskLedger } from "../../runtime/sends/task-ledger.ts";
+import type { Records } from "../../runtime/work-records.ts";
 
 /** The parts of a task's execution that `EffectRecords` uses. */
 export interface Recording {
@@ -45,10 +46,7 @@ export interface Recording {
   /** The encryption key of the person whom the task is about. */
   readonly key: PersonalKey | undefined;
   /** Absent for an event of a named subscription, which is in no task queue. */
-  readonly ownership?: Pick<
-    TaskOwnership,
-    "checkStall" | "doubt" | "effect" | "effectsUnderway" | "past" | "stalls"
-  >;
+  readonly ownership?: Pick<TaskOwnership, "doubt">;
   readonly delivered?: Pick<StoredMessage, "header">;
   readonly ledger?: TaskLedger;
   readonly room?: TaskRoom | undefined;
@@ -70,7 +68,7 @@ const EXPIRED_SHARE = 0.9;
  * Reads and writes the recorded effects of one task. Each effect has its own subject, which accepts one message. The message holds an
  * envelope with the result, and a second envelope with the effect's origin.
  */
-export class EffectRecords {
+export class EffectRecords implements Records {
   /** Ends the stored names and the idempotency keys, if the records belong to a part of a task. */
   readonly #suffix: string;
   readonly #services: TaskServices;
@@ -123,8 +121,8 @@ export class EffectRecords {
   }
 
   /** The records that were read before the handler started. */
-  get loaded(): readonly EffectRecord[] {
-    return this.#loaded ?? [];
+  get loaded(): readonly EffectRecord[] | undefined {
+    return this.#loaded;
   }
 
   earlier(): EffectRecord[] | Promise<EffectRecord[]> {
@@ -390,7 +388,8 @@ export class EffectRecords {
 /** Passes a newly stored result on, once the death of this host no longer counts against the work. */
 function asProgress(effect: NewEffect, value: unknown): unknown {
   // Plexus's own records have no origin, and some of them are new in every execution.
-  const storing = effect.finished && currentWork().handler?.runningAttempt?.permit?.noteProgress();
+  const storing =
+    effect.finished && currentWork().handler?.execution?.running?.permit?.noteProgress();
   return storing ? storing.then(() => value) : value;
 }
 

@@ -11,23 +11,26 @@ import {
   type Intent,
   type MeshError,
   type Work,
+  type FollowUp,
+  type SendPlace,
 } from "@plexus/core";
-import type { EmittingScope } from "../../messaging/calls/emitting-scope.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { EntityReads } from "../../runtime/sends/entity-reads.ts";
-import type { FollowUp } from "../../runtime/sends/follow-up.ts";
 import {
   branchesMs,
   changedSend,
   doubtfulSend,
   isUndecided,
 } from "../../runtime/sends/refused-send.ts";
-import { placeOfSend, type Place } from "../../runtime/sends/send-group.ts";
+import { placeOfSend } from "../../runtime/sends/send-group.ts";
 import { SendRecords, type Entry, type Wanted } from "../../runtime/sends/send-records.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import type { EffectRecords } from "./effect-records.ts";
+import type { Execution } from "../../runtime/executor/execution.ts";
 
 type Stalls = Pick<TaskOwnership, "checkStall" | "stalls">;
+
+export type FollowUpRecords = Pick<EffectRecords, "earlier" | "keepFirst" | "reread" | "write">;
 
 type Known = Map<string, { value(): unknown }>;
 
@@ -43,7 +46,7 @@ interface Turn {
 interface Call {
   readonly followUp: FollowUp<unknown>;
   readonly turn: Turn;
-  readonly place: Place | undefined;
+  readonly place: SendPlace | undefined;
   /** Hashes the operation, the target and the enclosing effect with an id, or with none. */
   readonly groupOf: (id: string | undefined) => string;
   /** The fingerprint of the value. */
@@ -63,10 +66,8 @@ const NEVER_STALLS: Stalls = { checkStall: () => undefined, stalls: 0 };
 export class FollowUps {
   /** Set once the handler has thrown, after which its branches may never come to their records. */
   hasFailed = false;
-  readonly #scope: EmittingScope;
-  readonly #records: () => EffectRecords;
-  /** Makes the execution fail with an error, even if the handler catches it. */
-  readonly #stop: (error: MeshError) => MeshError;
+  readonly #execution: Execution;
+  readonly #records: FollowUpRecords;
   /** Set once a send has been refused, after which nothing more is sent. */
   #refusal: MeshError | undefined;
   readonly #pending = new Set<Promise<unknown>>();
@@ -86,16 +87,10 @@ export class FollowUps {
   /** For each stall: the results that other executions have recorded, by the id of their intent. */
   readonly #rivals = new Map<number, Promise<Map<string, () => unknown>>>();
 
-  constructor(
-    scope: EmittingScope,
-    records: () => EffectRecords,
-    stop: (error: MeshError) => MeshError,
-    ownership: Stalls = NEVER_STALLS,
-  ) {
-    this.#ownership = ownership;
-    this.#scope = scope;
+  constructor(execution: Execution, records: FollowUpRecords, ownership: Stalls = NEVER_STALLS) {
+    this.#execution = execution;
     this.#records = records;
-    this.#stop = stop;
+    this.#ownership = ownership;
   }
 
   /** True until all follow-ups so far have ended. */
@@ -123,9 +118,9 @@ export class FollowUps {
   }
 
   async #start(work: Work, followUp: FollowUp<unknown>, turn: Turn): Promise<unknown> {
-    if (this.#refusal) throw this.#stop(this.#refusal);
+    if (this.#refusal) throw this.#execution.stop(this.#refusal);
     const { name, target, value, id: given } = followUp;
-    const { effectKey } = this.#scope;
+    const [effectKey] = this.#execution.runningKeys;
     const step = work.step?.name; // a graph that runs inside the handler skips its recorded steps too
     const print = fingerprint(given === undefined ? (followUp.content ?? value) : value);
     const call: Call = {
@@ -153,7 +148,7 @@ export class FollowUps {
     const plain = (): Call => ({ ...call, followUp: owner?.plain() ?? call.followUp });
     const first = writeName({ kind: "intent", group, number: 1 });
     const isFirstUse = !this.#known.has(first) && !this.#intents.has(name);
-    if (this.#scope.once !== undefined && this.#isRepeated && isFirstUse) {
+    if (this.#execution.task?.once !== undefined && this.#isRepeated && isFirstUse) {
       const entry = await this.#unnamed.adopt(group, contentOf(call));
       if (entry) return this.#resume(plain(), entry.intent.id, entry);
     }
@@ -164,7 +159,7 @@ export class FollowUps {
       ...(owner && { suffix: owner.suffix }),
     };
     const store = async () =>
-      (this.#known.get(name)?.value() ?? (await this.#records().keepFirst(name, own))) as Intent;
+      (this.#known.get(name)?.value() ?? (await this.#records.keepFirst(name, own))) as Intent;
     const intent = await this.#intents.getOrInsertComputed(name, store);
     const entry = { name, intent, isNew: intent.id === own.id };
     if (intent.suffix === owner?.suffix) return this.#resume(call, id, entry);
@@ -176,14 +171,14 @@ export class FollowUps {
     const { followUp, turn } = call;
     const onWait = (): number => {
       turn.begin(); // the branch that it waits for may have to send something else first
-      return branchesMs(this.#scope.deadlineMs);
+      return branchesMs(this.#execution.scope.deadlineMs);
     };
     const wanted = { ...contentOf(call), place: call.place, hasActed: followUp.hasActed, onWait };
     const entry = await this.#unnamed.claim(wanted);
     if (entry === undefined) return this.#refuse(changedSend(followUp, "option"));
     return this.#resume(call, entry.intent.id, entry, (error) => {
       // A target that can be asked about an id needs no record of its refusal.
-      const isInDoubt = followUp.hasActed || this.#scope.canceled || isUndecided(error);
+      const isInDoubt = followUp.hasActed || this.#execution.scope.canceled || isUndecided(error);
       return this.#unnamed.release(wanted, entry, isMeshError(error) && !isInDoubt);
     });
   }
@@ -220,13 +215,13 @@ export class FollowUps {
   }
 
   async #refuse(error: MeshError): Promise<never> {
-    if (this.#scope.canceled) throw this.#scope.canceled;
+    if (this.#execution.scope.canceled) throw this.#execution.scope.canceled;
     // The handler's own error then decides, and its next execution may come to all records.
     if (this.hasFailed) throw error;
-    if (this.#refusal) throw this.#stop(this.#refusal);
+    if (this.#refusal) throw this.#execution.stop(this.#refusal);
     this.#refusal = error;
-    this.#stop(error);
-    await this.#records().write(RECORDS.changed, true);
+    this.#execution.stop(error);
+    await this.#records.write(RECORDS.changed, true);
     throw error;
   }
 
@@ -236,7 +231,7 @@ export class FollowUps {
       return this.#refuse(doubtfulSend(followUp, "option"));
     let found = isNew ? undefined : await followUp.find?.(id, intent.at);
     await turn.before;
-    if (this.#refusal) throw this.#stop(this.#refusal);
+    if (this.#refusal) throw this.#execution.stop(this.#refusal);
     const checking = this.#ownership.checkStall();
     if (checking) await checking;
     if (this.#ownership.stalls > 0) found ??= await this.#sentDuringStall(intent);
@@ -253,7 +248,8 @@ export class FollowUps {
 
   /** True if a lost host may have sent an intent so long ago that the target has no trace of it. */
   #isBeyondRecall(followUp: FollowUp<unknown>, name: string, { at }: Intent) {
-    if (!followUp.mayHaveForgotten?.(at) || !this.#scope.ledger?.state.interrupted) return false;
+    if (!followUp.mayHaveForgotten?.(at) || !this.#execution.task?.ledger?.state.interrupted)
+      return false;
     const names = [...this.#known.keys()];
     return names.indexOf(name) > names.indexOf(RECORDS.waived);
   }
@@ -261,22 +257,22 @@ export class FollowUps {
   /** Records the result of an intent. Resolves with the first that any execution has recorded. */
   async #keep(followUp: FollowUp<unknown>, intent: string, result: unknown): Promise<unknown> {
     if (!(followUp.personal || followUp.cipher) || result === undefined)
-      return this.#records().keepFirst(sentName(intent), result);
+      return this.#records.keepFirst(sentName(intent), result);
     const encrypted = (await followUp.cipher?.())?.encrypt(encodePayload(result));
     if (encrypted)
-      await this.#records().keepFirst(writeName({ kind: "encrypted", intent }), encrypted);
+      await this.#records.keepFirst(writeName({ kind: "encrypted", intent }), encrypted);
     return result;
   }
 
   /** The records of the sends without an id. */
   get #unnamed(): SendRecords {
-    return (this.#sendRecords ??= new SendRecords(this.#records(), this.#known, newId));
+    return (this.#sendRecords ??= new SendRecords(this.#records, this.#known, newId));
   }
 
   /** An execution that has since yielded may have sent it, and the target may have forgotten the id. */
   async #sentDuringStall({ id }: Intent): Promise<{ readonly result: unknown } | undefined> {
     const read = async () => {
-      const records = new Map((await this.#records().reread()).map((one) => [one.name, one]));
+      const records = new Map((await this.#records.reread()).map((one) => [one.name, one]));
       const results = new Map<string, () => unknown>();
       for (const [name, intent] of records) {
         const sent = records.get(sentName(name));
@@ -289,14 +285,14 @@ export class FollowUps {
   }
 
   async #loadReads(): Promise<EntityReads> {
-    const records = this.#records();
+    const records = this.#records;
     const store = (entry: unknown) =>
       records.keepFirst(writeName({ kind: "reads", id: newId() }), entry);
     return new EntityReads(await records.earlier(), store);
   }
 
   async #load(): Promise<void> {
-    const earlier = await this.#records().earlier();
+    const earlier = await this.#records.earlier();
     this.#isRepeated = earlier.length > 0;
     for (const record of earlier) this.#known.set(record.name, record);
   }

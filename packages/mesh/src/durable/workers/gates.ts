@@ -16,7 +16,6 @@ import {
   type ResolvedDurability,
   type Gate,
   type GateResult,
-  type Gates,
 } from "@plexus/core";
 import { warnOfVaryingInput } from "../../base/varying-values.ts";
 import { nowMs } from "../../base/clock.ts";
@@ -30,7 +29,6 @@ import type { FlowControl } from "../flow/flow-control.ts";
 import { inputOwner } from "../tasks/large-values.ts";
 import {
   DEADLINE,
-  FLOW,
   UNREADABLE,
   deadlineOf,
   eventOf,
@@ -49,6 +47,7 @@ import type { Slot } from "./slot.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import { TaskRoom } from "./task-room.ts";
 import { awaitTurn } from "./turn.ts";
+import type { KindRules } from "../../runtime/executor/work-item.ts";
 
 /** The parts of the worker that the gates use. */
 export interface GateOwner extends EndingOwner {
@@ -91,7 +90,7 @@ export interface GatedRun extends EndingRun {
 type Result = ReturnType<Gate<GatedRun>>;
 
 /** The checks before the handler of a task. If one throws, the broker delivers the task again. */
-export const TASK_GATES: Gates<GatedRun> = {
+export const TASK_GATES: KindRules<GatedRun>["gates"] = {
   claim: [
     orGiveUp(readTask),
     takeOwnership,
@@ -100,12 +99,8 @@ export const TASK_GATES: Gates<GatedRun> = {
     orGiveUp(openPayload),
     finishFailure,
   ],
+  read: [obeyStop, orGiveUp(reserveMemory), measureClock, checkDeadline],
   prepare: [
-    obeyStop,
-    orGiveUp(reserveMemory),
-    measureClock,
-    checkDeadline,
-    pauseLoop,
     orGiveUp(decodeInput),
     orGiveUp(validateInput),
     orGiveUp(obeyLimits),
@@ -304,23 +299,6 @@ function findRequestedCancel(run: GatedRun): Result {
 
 function obeyCancel({ canceled }: GatedRun): Result {
   return canceled && final(canceled);
-}
-
-/** Postpones a task whose loop is paused. Comes before flow control, so that it holds no slot. */
-function pauseLoop(run: GatedRun): Result {
-  const { envelope, owner, ending, durability, delivered } = run;
-  if (typeof envelope.lineage !== "object") return undefined;
-  const { loops, tally } = owner.services.runtime.chains;
-  const place = readLineage(envelope.lineage);
-  if (!place.loop?.counts) return undefined;
-  // A task that flow control has held back was counted before, like one that has failed.
-  const last = ending.history().at(-1) ?? (delivered.header(FLOW) ? {} : undefined);
-  return loops.admit(place, last, tally.returns(owner.agent))?.then((error) => {
-    if (error?.code === "CANCELED") run.cancel(error);
-    if (!error?.retryable) return error && final(error);
-    ending.started(envelope, durability.retry);
-    return { error };
-  });
 }
 
 function isStopped({ ownership, canceled }: GatedRun): boolean {

@@ -115,7 +115,7 @@ async function handleParts(
     to = ends.get(from) ?? Math.min(from + limitOf(run), events.length);
     const suffix = partSuffix(from, to);
     const records = await all.part(suffix);
-    if (records.loaded.some(({ name }) => name === RECORDS.handled)) continue;
+    if (records.loaded?.some(({ name }) => name === RECORDS.handled)) continue;
     const event = partOf(eventOf(run.delivered)!, events.length, from, to);
     const id = eventTaskId(run.id + suffix);
     outcome = await handle(inputOf(run, events.slice(from, to)), { id, event, records });

@@ -2,22 +2,16 @@ import {
   KINDS,
   MeshError,
   failureFacts,
-  runAttempt,
   type WorkOutcome,
   type Envelope,
   type Kind,
   type NextAttempt,
   type Permit,
   type ResolvedDurability,
-  type StoredWork,
-  type WorkFacts,
-  type RunningAttempt,
-  type AttemptedWork,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
-import { Attempt, onlyFollows } from "./attempt.ts";
 import type { EffectRecords } from "./effect-records.ts";
 import type { RunReport } from "../tasks/host-query.ts";
 import type { HeldRun, OwningWorker, TaskFate } from "../ownership/held-run.ts";
@@ -27,6 +21,8 @@ import { passOnMisfit } from "../outcomes/misfit-record.ts";
 import { TaskOutcome } from "../outcomes/outcome.ts";
 import {
   ASKED,
+  EVENT,
+  FLOW,
   HISTORY,
   RECHECK,
   UNRECORDED,
@@ -35,7 +31,6 @@ import {
   type FailedAttempt,
   type TaskNotification,
 } from "../tasks/message.ts";
-import type { Execution, TaskScope } from "./scope.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { idlenessOf } from "./idleness.ts";
 import { LinkedWork, type LinkedWorkOwner } from "./linked-work.ts";
@@ -45,19 +40,23 @@ import { NO_ROOM, type TaskRoom } from "./task-room.ts";
 import { Slot, type Slots } from "./slot.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { SHARDS, parseShards } from "../../runtime/sends/question-shards.ts";
-import { personWaits } from "../../runtime/attempts/person-waits.ts";
-import { keepResults } from "../../runtime/attempts/run-handler.ts";
 import { QUARANTINED } from "../../runtime/suspects/quarantine.ts";
 import { addressOf, type TaskAddress } from "../../transport/tasks/task-lane.ts";
-import { TASK_GATES, type GatedRun, type GateOwner } from "./gates.ts";
+import type { GatedRun, GateOwner } from "./gates.ts";
 import type { AskingRun, Departure, SurplusAskers } from "./surplus-askers.ts";
 import { LEDGER, TaskLedger } from "../../runtime/sends/task-ledger.ts";
+import { TaskExecution, onlyFollows } from "./task-execution.ts";
+import type { HandledTask, TaskHandler } from "./task-handler.ts";
+import type { Execution } from "../../runtime/executor/execution.ts";
+import type { Executor } from "../../runtime/executor/executor.ts";
+import type { Begin, ItemFacts, LeaveCause, WorkItem } from "../../runtime/executor/work-item.ts";
 
 /** The parts of the worker that a `TaskRun` uses. */
 export interface RunOwner extends GateOwner, OwningWorker, LinkedWorkOwner {
   readonly slots: Slots & { readonly surplus: SurplusAskers };
   readonly pullBreaker: PullBreaker;
-  readonly chains: Execution["owner"]["chains"];
+  readonly chains: HandledTask["owner"]["chains"];
+  readonly executor: Executor<TaskRun>;
   /** Called when the handler has ended. `error` is undefined if the handler returned valid output. */
   executed(run: TaskRun, error: MeshError | undefined): void;
   /** Acknowledges the delivery after its result is recorded. The ack may be delayed briefly. */
@@ -69,7 +68,7 @@ export interface RunOwner extends GateOwner, OwningWorker, LinkedWorkOwner {
 const PROGRESS_MS = 100; // the minimum interval between progress notifications
 
 /** One execution of a task, from its delivery until the delivery is acknowledged or returned. */
-export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, HeldRun {
+export class TaskRun implements AskingRun, GatedRun, HandledTask, HeldRun, WorkItem {
   readonly id: string;
   readonly instance: string;
   readonly owner: RunOwner;
@@ -98,7 +97,8 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
   /** When the task was submitted, in milliseconds since the epoch. */
   submittedAt = 0;
   client = "";
-  scope: TaskScope | undefined;
+  /** The latest call of the handler. */
+  execution: Execution<TaskHandler> | undefined;
   /** Set once the handler has been interrupted, to wait for its answer at the broker. */
   departure: Departure | undefined;
   canceled: MeshError | undefined;
@@ -150,7 +150,7 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
       fraction: this.#fraction,
       note: this.#note,
       standing: this.ownership.standing,
-      ...(this.scope?.forwarded && { forwarded: true }),
+      ...(this.execution?.task.forwarded && { forwarded: true }),
       ...(this.receiving && { receiving: true }),
       ...(shards && { shards }),
       ...idlenessOf(this),
@@ -160,9 +160,9 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
 
   /** Executes the task. Resolves when the execution is over, and never rejects. */
   async start(): Promise<void> {
-    const { services } = this.owner;
+    const { services, executor } = this.owner;
     try {
-      await runAttempt(services.runtime, this, TASK_GATES);
+      await executor.execute(this);
     } catch (error) {
       // The outcome could not be stored, so let the broker redeliver the task to any host.
       const { log } = services.runtime;
@@ -182,19 +182,19 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
 
   /** The id of the question whose answer the handler is waiting for. */
   get question(): string | undefined {
-    return this.scope && personWaits(this.scope).find((wait) => wait.question)?.question;
+    return this.execution?.activity.personWaits.find((wait) => wait.question)?.question;
   }
 
   /** True while the handler is waiting for a model. */
   get receiving(): boolean {
-    return this.scope?.receiving === true;
+    return this.execution?.scope.receiving === true;
   }
 
   cancel(reason: MeshError): void {
     this.canceled ??= reason;
     if (!this.#began) this.permit?.end();
     if (!this.#began) this.room?.release();
-    this.scope?.cancel(reason);
+    this.execution?.scope.cancel(reason);
   }
 
   /** Cancels the execution if an operator has stopped its cascade. */
@@ -233,9 +233,36 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     return this.ownership.released;
   }
 
-  deathCount(): StoredWork | undefined {
+  get message(): Envelope {
+    return this.envelope;
+  }
+
+  get name(): string {
+    return this.address.capability;
+  }
+
+  get history(): FailedAttempt[] {
+    return this.ending.history();
+  }
+
+  get wasInterrupted(): boolean {
+    return this.ownership.past.began;
+  }
+
+  get holdsKey(): boolean {
+    return this.delivered.header(EVENT) !== undefined || this.owner.flow.keyOf(this) !== undefined;
+  }
+
+  get loop(): WorkItem["loop"] {
+    const { services, agent } = this.owner;
+    const countReturn = services.runtime.chains.tally.returns(agent);
+    // Flow control holds a task back only after the check of its loop.
+    return { name: undefined, wasAdmitted: this.delivered.header(FLOW) !== undefined, countReturn };
+  }
+
+  deathCount(): ReturnType<WorkItem["deathCount"]> {
     if (this.canceled || this.follows) return undefined;
-    return this.ownership.deathCount(this.durability.deliveries, this.lastFailure()?.deaths);
+    return this.ownership.deathCount(this.durability.deliveries, this.history.at(-1)?.deaths);
   }
 
   /** Where earlier executions have put their questions. Undefined if one of them has not said. */
@@ -244,37 +271,36 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     if (delivered.deliveries > 1) return undefined;
     // The broker counts the deliveries of a copy anew, although the original may have run.
     const isCopy = delivered.header(RECHECK) === "1";
-    const hasRun = delivered.header(HISTORY) ?? delivered.header(LEDGER) ?? records?.loaded[0];
+    const hasRun = delivered.header(HISTORY) ?? delivered.header(LEDGER) ?? records?.loaded?.[0];
     return isCopy || hasRun ? parseShards(delivered.header(SHARDS)) : [];
   }
 
-  async run(running: RunningAttempt): Promise<WorkOutcome | "left"> {
+  async run(begin: Begin): Promise<WorkOutcome | "left"> {
     const { owner, ownership, delivered, envelope } = this;
     this.#began = true;
-    this.ending.started(envelope, this.durability.retry);
+    this.ending.started(envelope);
     const waitMs = Math.max(0, this.#startedAt - dueSince(delivered));
     if (delivered.deliveries === 1)
       owner.metrics(this.address.capability).wait.observe(waitMs / 1_000);
     if (ownership.past.cause === "host_lost") this.#reassigned();
     ownership.begin();
     this.ledger.shards.begin(this.#earlierShards());
-    let attempt: Attempt | undefined;
     const handle = (input: unknown, part?: GroupPart): Promise<WorkOutcome> => {
-      attempt = new Attempt(owner, this, this.served, envelope, part);
-      this.scope = attempt.scope;
-      this.scope.runningAttempt = running;
-      if (this.canceled) this.scope.cancel(this.canceled);
-      return attempt.run(input);
+      const call = new TaskExecution(this, begin, part);
+      this.execution = call.execution;
+      if (this.canceled) call.execution.scope.cancel(this.canceled);
+      return call.run(input);
     };
     const handled = await (this.isGroup ? handleGroup(this, handle) : handle(this.input));
     const outcome = this.departure?.outcomeOf(handled) ?? handled;
     this.input = undefined; // a delayed acknowledgement must not keep it in memory
     const error = "error" in outcome ? outcome.error : undefined;
     // The contract may have refused the output of a handler that has returned.
-    const keeping = error && attempt && keepResults(attempt.scope, error);
+    const { execution } = this;
+    const keeping = error && execution?.keepResults(error);
     if (keeping) await keeping;
-    if (error && this.scope?.forwarded) await this.scope.forwarded;
-    const lingering = error && owner.flow.outlast(this, attempt?.handling);
+    if (error && execution?.task.forwarded) await execution.task.forwarded;
+    const lingering = error && !this.released && owner.flow.outlast(this, execution?.handling);
     if (lingering) await lingering;
     owner.executed(this, error);
     const confirming = ownership.conclude(error !== undefined && this.canceled === undefined);
@@ -288,26 +314,25 @@ export class TaskRun implements AskingRun, AttemptedWork, Execution, GatedRun, H
     if (this.canceled || this.released) return false;
     // Such a wait is no failure, so no retry policy limits it.
     if (error === this.departure?.error && error.code === "WAITING") {
-      const last = this.lastFailure();
+      const last = this.history.at(-1);
       const before = last?.code === "WAITING" ? (last.postponed ?? 0) : 0;
       const refusals = { postponed: before + 1, since: Date.now() };
       await this.postpone(error, { delayMs: 0, attempt: this.attempt, refusals });
       return true;
     }
-    const { hasUnsafeWork = false, hasUnrecordedWork = false } = this.scope ?? {};
+    const { hasUnsafeWork = false, hasUnrecordedWork } = this.execution?.activity.deeds ?? {};
     if (!failureFacts(error).isMisfitRecord)
       return this.owner.pullBreaker.passOn(this, error, hasUnsafeWork);
     const wouldRepeat = hasUnsafeWork || hasUnrecordedWork;
     return wouldRepeat ? false : passOnMisfit(this, error);
   }
 
-  lastFailure(): FailedAttempt | undefined {
-    return this.ending.history().at(-1);
+  facts(): ItemFacts {
+    return this.ending.facts();
   }
 
-  facts(): WorkFacts {
-    const handler = `${this.owner.agent}.${this.address.capability}`;
-    return { ...this.ending.facts(), handler, attemptReadAs: this.scope?.attemptReadAs };
+  leave(reason: MeshError, cause: LeaveCause): void {
+    this.ownership.handBack(reason, cause);
   }
 
   isResult(error: MeshError): boolean {

@@ -1,12 +1,19 @@
 import { AsyncLocalStorage } from "node:async_hooks";
-import { MeshError, canceledError, type NextAttempt, type WorkOutcome } from "@plexus/core";
+import {
+  MeshError,
+  canceledError,
+  type NextAttempt,
+  type WorkOutcome,
+  type PersonWait,
+  type WaitEnd,
+} from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { personWaits, type PersonWait, type WaitEnd } from "../../runtime/attempts/person-waits.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { DepartedTasks } from "./departed-tasks.ts";
-import type { TaskScope } from "./scope.ts";
 import type { Slot } from "./slot.ts";
+import type { Execution } from "../../runtime/executor/execution.ts";
+import type { TaskHandler } from "./task-handler.ts";
 
 const LOOK_MS = 250;
 /** The task's headers list the questions. */
@@ -20,7 +27,7 @@ const PAST_MS = 50; // return just after the deadline, so that the task fails at
 /** The parts of a task's execution that {@link SurplusAskers} uses. */
 export interface AskingRun {
   readonly slot: Slot;
-  readonly scope: TaskScope | undefined;
+  readonly execution: Execution<TaskHandler> | undefined;
   readonly ownership: Pick<TaskOwnership, "yieldToRetry">;
   departure: Departure | undefined;
 }
@@ -43,16 +50,16 @@ export class Departure {
   /** When the first sleep ends, in ms since the epoch, or Infinity. */
   readonly #dueAt: number;
 
-  constructor(run: AskingRun, scope: TaskScope) {
-    const waits = personWaits(scope);
+  constructor(run: AskingRun, { scope, task, activity }: Execution<TaskHandler>) {
+    const waits = activity.personWaits;
     this.questions = waits.flatMap(({ question }) => question ?? []);
     this.#dueAt = Math.min(...waits.map(({ dueAt = Infinity }) => dueAt));
-    const watched = scope.event === undefined ? waits : waits.filter(({ child }) => child);
+    const watched = task.event === undefined ? waits : waits.filter(({ child }) => child);
     this.ends = watched.flatMap(({ end }) => end ?? []);
     this.error = errorOf(waits, this.#dueAt);
     this.#deadlineMs = scope.deadlineMs;
     run.ownership.yieldToRetry();
-    scope.leave(this.#interruption);
+    task.leave(this.#interruption);
   }
 
   outcomeOf(handled: WorkOutcome): WorkOutcome {
@@ -138,7 +145,7 @@ export class SurplusAskers {
       const parents = able.filter(({ slot }) => slot.waits.tasks > 0);
       const others = able.filter(({ slot }) => slot.waits.tasks === 0);
       const leaving = [...others, ...parents].slice(0, Math.max(0, staying.length - this.#most));
-      for (const run of leaving) run.departure = new Departure(run, run.scope!);
+      for (const run of leaving) run.departure = new Departure(run, run.execution!);
       const isStuck = leaving.length === 0 && staying.length === count;
       if (isStuck && this.#crowded.has(capability)) this.#warn(capability, count);
     }
@@ -154,15 +161,16 @@ export class SurplusAskers {
 }
 
 /** True if a handler may leave its host, and will return from the broker when a wait ends. */
-function canPark({ scope, slot }: AskingRun): boolean {
-  if (scope?.mobility !== "asking") return false;
-  const waits = personWaits(scope);
+function canPark({ execution, slot }: AskingRun): boolean {
+  if (execution?.task.mobility !== "asking") return false;
+  const { scope, task, activity } = execution;
+  const waits = activity.personWaits;
   const questions = waits.filter(({ question }) => question).length;
   const children = waits.filter(({ child }) => child).length;
-  if (questions > 0 && scope.event === undefined && !scope.isForwarded) return false;
+  if (questions > 0 && task.event === undefined && !task.isForwarded) return false;
   if (questions > MAX_QUESTIONS || slot.waits.tasks > children) return false;
   // Only a parent in memory can lend a descendant its place, or an ancestor's, in another limit.
   const ownLimit = `${scope.agent}.${slot.capability}@`;
-  if (children > 0 && scope.heldLimits().some((one) => !one.startsWith(ownLimit))) return false;
+  if (children > 0 && task.heldLimits().some((one) => !one.startsWith(ownLimit))) return false;
   return waits.every((wait) => wait.isKept && !wait.hasOwnSignal);
 }

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
-import { MeshError, agent, role, topic, type Topic, readLineage } from "@plexus/core";
+import { MeshError, agent, role, topic, readLineage, currentWork, type Topic } from "@plexus/core";
 import { startProxy } from "@plexus/testing";
 import { END, START, StateGraph } from "@plexus/workflow";
 import { describe, expect, test } from "vitest";
@@ -133,7 +133,7 @@ test("an event has its key, tenant, trace and chain as a published one has", asy
   const Reader = agent("reader", { capabilities: { note: { on: Notes } } });
   await mesh.host(Reader, {
     note(_, context) {
-      const { tenant, lineage } = context as unknown as Record<string, unknown>;
+      const { tenant, lineage } = currentWork();
       const { cascade: _own, ...chain } = readLineage(lineage as Uint8Array);
       seen.push([context.event?.key, tenant, context.traceId, chain]);
     },

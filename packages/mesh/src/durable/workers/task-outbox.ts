@@ -8,8 +8,8 @@ import {
   readName,
   writeName,
   type EffectRecord,
+  type Scope,
 } from "@plexus/core";
-import type { Scope } from "../../runtime/handler-context.ts";
 import type { Emitted, EmittedEvent, EmittedEvents } from "../../runtime/sends/emitted-event.ts";
 import { packEvents, unpackEvents } from "../../runtime/sends/packed-events.ts";
 import type { EffectRecords } from "./effect-records.ts";
@@ -50,9 +50,9 @@ export class TaskOutbox {
   }
 
   /** Returns the outbox that an earlier execution has stored, if there is one. */
-  static find(records: EffectRecords | undefined): TaskOutbox | undefined {
-    const found = records?.loaded.find(({ name }) => name === RECORDS.outbox);
-    return records && found && new TaskOutbox(records, found.value());
+  static find(records: EffectRecords): TaskOutbox | undefined {
+    const found = records.loaded?.find(({ name }) => name === RECORDS.outbox);
+    return found && new TaskOutbox(records, found.value());
   }
 
   /** Stores an outbox. If another execution was faster, resolves with the outbox of that one. */
@@ -104,7 +104,7 @@ export class TaskOutbox {
   }
 
   #publishedBefore(): number[] {
-    const counts = this.#records.loaded.filter(({ name }) => readName(name).kind === "published");
-    return counts.map((record) => record.value() as number);
+    const counts = this.#records.loaded?.filter(({ name }) => readName(name).kind === "published");
+    return counts?.map((record) => record.value() as number) ?? [];
   }
 }

@@ -3,9 +3,9 @@ import type { Puller } from "../../transport/pulling/puller.ts";
 import type { TaskOwnership } from "../ownership/task-ownership.ts";
 import type { Lanes } from "./lanes.ts";
 import { Lending, type Lender } from "./lending.ts";
-import type { TaskScope } from "./scope.ts";
 import type { Slot, Slots } from "./slot.ts";
 import { SurplusAskers, type AskingWorker } from "./surplus-askers.ts";
+import type { TaskHandler } from "./task-handler.ts";
 
 /**
  * The most handlers per capability that may wait on an instance, unless it has more slots. Each
@@ -18,7 +18,7 @@ const QUIET_LOOKS = 2;
 
 /** The parts of a task's execution that {@link handBackWaiting} uses. */
 interface DrainedRun {
-  readonly scope: Pick<TaskScope, "mobility" | "leave"> | undefined;
+  readonly execution: { readonly task: Pick<TaskHandler, "mobility" | "leave"> } | undefined;
   readonly ownership: Pick<TaskOwnership, "released" | "handBack">;
 }
 
@@ -35,11 +35,11 @@ export function handBackWaiting(
   let quietLooks = 0;
   const look = (): void => {
     const held = [...runs.values()].filter(({ ownership }) => !ownership.released);
-    const groups = Object.groupBy(held, ({ scope }) => scope?.mobility ?? "working");
+    const groups = Object.groupBy(held, ({ execution }) => execution?.task.mobility ?? "working");
     quietLooks = groups.working ? 0 : quietLooks + 1;
     const parents = quietLooks > QUIET_LOOKS ? groups["awaiting tasks"] : undefined;
-    for (const { scope, ownership } of [groups.asking, parents].flatMap((some) => some ?? [])) {
-      scope?.leave(reason);
+    for (const { execution, ownership } of [groups.asking, parents].flatMap((some) => some ?? [])) {
+      execution?.task.leave(reason);
       ownership.handBack(reason, "stopped");
     }
   };

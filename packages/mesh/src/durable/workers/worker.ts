@@ -7,7 +7,7 @@ import {
   type Agent,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
+import type { DrainLimits } from "../../base/drain-limits.ts";
 import { Throttle } from "../../base/throttle.ts";
 import { NAK_LATER, giveBack } from "../tasks/negative-ack.ts";
 import { EVENT } from "../tasks/message.ts";
@@ -41,6 +41,8 @@ import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { HeldTasks } from "../../runtime/runtime.ts";
 import { TimeSlicer } from "../../base/time-slice.ts";
 import { taskId } from "../../transport/tasks/task-lane.ts";
+import { Executor } from "../../runtime/executor/executor.ts";
+import { TASK_GATES } from "./gates.ts";
 
 /** The parts of a hosted agent that its task worker uses. */
 export interface TaskHost {
@@ -69,6 +71,7 @@ export class TaskWorker implements RunOwner {
   readonly agent: string;
   readonly instance: string;
   readonly runs = new ChurnMap<string, TaskRun>();
+  readonly executor: Executor<TaskRun>;
   readonly work: Work;
   readonly peers: WorkerPeers;
   readonly history: LaneHistory;
@@ -109,6 +112,14 @@ export class TaskWorker implements RunOwner {
     this.agent = host.contract.name;
     this.instance = host.info.instance;
     this.#host = host;
+    this.executor = new Executor<TaskRun>(services.runtime, {
+      name: "task",
+      owner: this.agent,
+      halts: "capability",
+      isStoppable: true,
+      awaitsCanceled: false,
+      gates: TASK_GATES,
+    });
     this.work = host.activity.of("task");
     this.#acks = new LateAck(services);
     this.#copier = new ResultCopier(services);
@@ -311,20 +322,14 @@ export class TaskWorker implements RunOwner {
     const waking = this.slots.surplus.close();
     await this.#puller.stop();
     const stoppedMs = nowMs();
-    const { workMs, effectsMs } = this.#host.drainLimits;
-    const reached = watchForBroker(this.services.runtime.link, workMs);
     const reason = canceledError("The instance is shutting down.");
-    for (const { ownership, permit, room } of this.runs.values())
-      if (permit?.pending ?? room?.pending) ownership.handBack(reason, "stopped");
+    for (const { ownership, room } of this.runs.values())
+      if (room?.pending) ownership.handBack(reason, "stopped");
     const stopWatching = handBackWaiting(this.runs, reason);
-    await this.#settled(workMs);
-    if (effectsMs > workMs && reached()) {
-      for (const run of this.runs.values()) run.ownership.handOn(reason, run.receiving);
-      await this.#settled(effectsMs - workMs);
-    }
+    await this.executor.drain(reason, this.#host.drainLimits, this.#whenIdle());
     stopWatching();
     for (const run of this.runs.values()) run.ownership.handBack(reason, "drain_timeout");
-    await this.#settled(HAND_BACK_MS);
+    await settledWithin(this.#whenIdle(), HAND_BACK_MS);
     await settledWithin(this.flow.close(), HAND_BACK_MS);
     await waking;
     await this.#copier.settled();
@@ -353,14 +358,13 @@ export class TaskWorker implements RunOwner {
       .catch((error: unknown) => runtime.log.warn({ err: error }, "tasks cannot be fetched"));
   }
 
-  /** Stops fetching halted capabilities and returns their running tasks to the queue. Fetches resumed capabilities again. */
+  /** Stops fetching halted capabilities, and returns their tasks that have not begun. Fetches resumed capabilities again. */
   obeyHalts(): void {
     const { halts } = this.services.runtime;
-    for (const run of this.runs.values()) {
-      const reason = halts.stop(this.agent, run.address.capability);
-      if (reason) run.ownership.handBack(reason, "halted");
-      else if (run.room?.pending && halts.holdsTasks(this.agent, run.address.capability))
-        run.ownership.handBack(new MeshError("HALTED", "The task may not begin now."), "halted");
+    for (const { execution, name, room, ownership } of this.runs.values()) {
+      const isHeld = room?.pending && halts.holdsTasks(this.agent, name);
+      if (isHeld || (execution === undefined && halts.stop(this.agent, name)))
+        ownership.handBack(new MeshError("HALTED", "The task may not begin now."), "halted");
     }
     void this.refresh().catch(() => undefined);
   }
@@ -391,9 +395,8 @@ export class TaskWorker implements RunOwner {
     this.#announcer.add(run);
   }
 
-  /** Resolves when no task is running, or after `timeoutMs`. */
-  async #settled(timeoutMs: number): Promise<void> {
-    if (this.runs.size === 0) return;
-    await settledWithin(new Promise<void>((idle) => (this.#idle = idle)), timeoutMs);
+  /** Resolves when no task is running. */
+  async #whenIdle(): Promise<void> {
+    if (this.runs.size > 0) await new Promise<void>((idle) => (this.#idle = idle));
   }
 }

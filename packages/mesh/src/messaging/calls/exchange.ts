@@ -66,7 +66,7 @@ export abstract class Exchange implements Pending {
       this.onSettled(onAbort(signal, () => this.cancel(signal.reason)));
     }
     if (bound) this.onSettled(bound.onCancel((reason) => this.cancel(reason)));
-    if (bound?.beginSend) this.onSettled(bound.beginSend());
+    if (bound?.execution) this.onSettled(bound.execution.beginSend());
   }
 
   /** How many chunks the host may send before the caller grants more, or 0 to request a single answer instead of a stream. */

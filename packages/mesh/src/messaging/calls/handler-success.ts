@@ -5,9 +5,9 @@ import {
   encodePayload,
   validate,
   type Capability,
+  type Scope,
 } from "@plexus/core";
 import { explain } from "../../base/schema-issues.ts";
-import type { Scope } from "../../runtime/handler-context.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { emitPrefix, type EmittedEvent } from "../../runtime/sends/emitted-event.ts";
 

@@ -15,10 +15,10 @@ import {
   type MeshError,
   type OpenSpan,
   type Work,
+  type Scope,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import type { Peer } from "../../runtime/directory.ts";
-import { scopeOf, type Scope } from "../../runtime/handler-context.ts";
 import { depthBelow } from "../../runtime/chains/chain-rules.ts";
 import type { Budget, Dispatched } from "../../runtime/message-chains.ts";
 import { assertTransferable } from "../../runtime/outbox.ts";
@@ -79,12 +79,12 @@ export class CallRequest {
     this.#contentType = options.contentType ?? typeWithUnknownFields(route.capability.input, input);
     this.key = options.key;
     this.budget = options.budget;
-    const scope = scopeOf(work);
+    const scope = work.request;
     this.scope = scope;
     this.#signal = options.signal;
-    scope?.ledger?.sent("call", `${route.agent}.${route.name}`);
+    work.task?.ledger?.sent("call", `${route.agent}.${route.name}`);
     this.#isHarmless = isHarmless(route, options);
-    if (!this.#isHarmless) scope?.noteUnsafeSend?.();
+    if (!this.#isHarmless) work.execution?.noteUnsafeSend();
     const { spans } = route.runtime;
     this.#parent = spans ? spans.running(work) : outgoingTrace(work);
     const bound = options.detached === true ? undefined : scope;
@@ -125,7 +125,7 @@ export class CallRequest {
     const { runtime, agent, name } = this.#route;
     const detached = this.bound !== this.scope;
     const go = () => runtime.chains.dispatch(call, this.#work, agent, name, this.budget, detached);
-    const checking = !this.#isHarmless && this.scope?.checkStall?.();
+    const checking = !this.#isHarmless && this.scope?.execution?.task?.checkStall();
     if (checking) checking.then(go, (loss: MeshError) => call.refused(loss));
     else go();
   }

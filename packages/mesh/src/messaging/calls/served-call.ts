@@ -6,14 +6,14 @@ import {
   overloaded,
   toMeshError,
   isThenable,
-  type Agent,
-  type Capability,
+  Scope,
+  ON_WAIT,
   type Envelope,
   type Room,
 } from "@plexus/core";
 import type { WaitingCall } from "./caller-queue.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { Scope, runInScope, type Context } from "../../runtime/handler-context.ts";
+import { runInScope, type Context } from "../../runtime/handler-context.ts";
 import { controlFields } from "../../runtime/control/control-message.ts";
 import { parseInput } from "../../base/dropped-fields.ts";
 import type { Tally } from "../../base/metrics/tally.ts";
@@ -23,22 +23,18 @@ import { pullRequest } from "../../runtime/parts/incoming-transfers.ts";
 import { renewalOf } from "../../runtime/chains/renewal.ts";
 import type { CallOwner } from "./call-owner.ts";
 import { chunkSink } from "./chunk-sink.ts";
-import { EmittingScope } from "./emitting-scope.ts";
 import { publishAfterCall } from "./handler-success.ts";
 import { seqOfFailure } from "./refusal.ts";
 import { STREAM_HEARTBEAT_MS, StreamWriter } from "./stream-writer.ts";
+import { CapabilityContext, DurableContext, type Hosted } from "./capability-context.ts";
 
 /** A handler with its types erased: schemas check what goes in and comes out. */
 export type AnyHandler = (input: unknown, context: Context) => unknown;
 
 /** A hosted capability with its handler and metrics. */
-export interface Served {
+export interface Served extends Hosted {
   readonly name: string;
-  readonly contract: Agent;
-  readonly capability: Capability;
   readonly handler: AnyHandler;
-  /** The `Mesh` that hosts the capability. */
-  readonly mesh: object;
   readonly metrics: RequestMetrics;
   readonly tally: Tally;
   /** The time limit for calls that carry no deadline. */
@@ -238,37 +234,37 @@ export class ServedCall implements WaitingCall {
     const { name: owner } = this.#host.contract;
     const parsing = { owner, name: this.name, schema: capability.input, given };
     const input = parseInput(runtime.log, parsing, contentType);
-    const scope = capability.durable
-      ? new EmittingScope(this.#envelope, this.deadlineMs, runtime.log, runtime.emitted, Infinity)
-      : new Scope(this.#envelope, this.deadlineMs, runtime.log);
-    this.#scope = scope;
-    scope.agent = owner;
-    scope.hosted = this.#served;
-    scope.renewable(renewalOf(runtime, this, this.#envelope, this.arrivedMs, this.#askedMs));
-    if (capability.stream) {
-      this.#stream(scope, handler, input);
-      return;
-    }
-    const result = runInScope(scope, this.#traced(scope, handler), input, scope);
-    if (!isThenable(result)) return this.#returned(scope, result);
+    const scope = (this.#scope = new Scope(this.#envelope, {
+      deadlineMs: this.deadlineMs,
+      onWait: ON_WAIT.request,
+      agent: owner,
+      renewal: renewalOf(runtime, this, this.#envelope, this.arrivedMs, this.#askedMs),
+    }));
+    const context = capability.durable
+      ? new DurableContext(scope, runtime, this.#served, Infinity)
+      : new CapabilityContext(scope, runtime.log, this.#served);
+    if (capability.stream) return this.#stream(context, handler, input);
+    const result = runInScope(scope, this.#traced(scope, handler), input, context);
+    if (!isThenable(result)) return this.#returned(context, result);
     this.#track();
     result.then(
-      (value) => this.#returned(scope, value),
+      (value) => this.#returned(context, value),
       (error: unknown) => this.#fail(error),
     );
   }
 
-  #returned(scope: Scope, value: unknown): void {
-    const events = scope instanceof EmittingScope ? scope.takeEmitted() : undefined;
+  #returned(context: CapabilityContext, value: unknown): void {
+    const events = context instanceof DurableContext ? context.takeEmitted() : undefined;
     if (events === undefined || this.#state === "done") return this.#succeed(value);
     this.#track();
-    publishAfterCall(this.#host.runtime, scope, this.#served, value, events).then(
+    publishAfterCall(this.#host.runtime, context.scope, this.#served, value, events).then(
       () => this.#succeed(value),
       (error: unknown) => this.#fail(error),
     );
   }
 
-  #stream(scope: Scope, handler: AnyHandler, input: unknown): void {
+  #stream(context: CapabilityContext, handler: AnyHandler, input: unknown): void {
+    const { scope } = context;
     const unary = this.#envelope.seq === 0;
     const sink = chunkSink(this.#host, this, this.#served.capability, unary, () =>
       this.#heartbeat(),
@@ -278,7 +274,7 @@ export class ServedCall implements WaitingCall {
     // If a busy host read the request late, send a heartbeat now, because the reader has already been waiting.
     if (!unary && nowUs() - this.#envelope.sentAt > STREAM_HEARTBEAT_MS * 1_000) this.#heartbeat();
     this.#track();
-    const generator = runInScope(scope, handler, input, scope) as AsyncIterator<unknown, unknown>;
+    const generator = runInScope(scope, handler, input, context) as AsyncIterator<unknown, unknown>;
     // The generator's body runs when it is pulled, so the pulling has to happen inside the scope as well.
     const pump = this.#traced(scope, (_input: unknown) => writer.pump(generator));
     runInScope(scope, pump, input).then(
@@ -382,7 +378,7 @@ export class ServedCall implements WaitingCall {
     if (this.#runsAfterCancel) this.#host.canceledHandlers.remove();
     this.#state = "done";
     this.#room?.[Symbol.dispose]();
-    if (this.#scope) this.#scope.ended = true;
+    this.#scope?.end();
     this.#untrack();
     return true;
   }

@@ -15,11 +15,13 @@ import {
   topicPartition,
   topicSubject,
   watchId,
+  plainHops,
+  isSecret,
   type Heritage,
   type EnvelopeFields,
   type Topic,
-  plainHops,
   type Work,
+  type FollowUp,
 } from "@plexus/core";
 import { afterStallCheck, senderOf } from "../../runtime/send-once.ts";
 import { refusal, unheard } from "../../runtime/chains/chain-rules.ts";
@@ -33,14 +35,12 @@ import { storedIds } from "../../transport/jetstream/stored-ids.ts";
 import type { TopicStore } from "../../transport/stores/topic-store.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
 import type { EmittedEvent } from "../../runtime/sends/emitted-event.ts";
-import { isSecret, type FollowUp } from "../../runtime/sends/follow-up.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import { jsonMessage } from "./json-event.ts";
 import type { TopicServices } from "./services.ts";
 import type { TopicWriter } from "./writer.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { labelsOf, type Labels } from "./event-labels.ts";
-import { scopeOf } from "../../runtime/handler-context.ts";
 
 const MAX_KEY = 1_024;
 const DEFAULT_TIMEOUT_MS = 30_000;
@@ -97,7 +97,7 @@ export class DurablePublisher {
       };
       const suffix = this.#suffix(fields, options);
       const storedId = id && id + suffix;
-      const once = senderOf(work, id, scopeOf(work)?.followUps(id));
+      const once = senderOf(work, id, work.task?.followUps(id));
       const sending = once
         ? once(work, this.#followUp(work, value, subject, fields, id, labeled, suffix))
         : afterStallCheck(work, () => this.#publish(work, subject, fields, storedId, labeled));
@@ -172,7 +172,7 @@ export class DurablePublisher {
       const found = await services.retryUntilDecided(() =>
         storedIds(services.js, source, ids, since),
       );
-      for (const one of found.values()) scopeOf(work)?.ledger?.published(topic.name, one, since);
+      for (const one of found.values()) work.task?.ledger?.published(topic.name, one, since);
       return found;
     } catch (error) {
       if (!isMeshError(error, "UNAUTHORIZED")) throw error;
@@ -245,7 +245,7 @@ export class DurablePublisher {
     isCharged = false,
   ): Promise<void> {
     const { key, timeout } = options;
-    const scope = scopeOf(work);
+    const scope = work.request;
     try {
       const topic = this.#topic;
       const allowed = isCharged ? undefined : this.#runtime.chains.charge(work, fields.lineage);
@@ -258,7 +258,7 @@ export class DurablePublisher {
       const deadlineMs = nowMs() + Math.min(timeoutMs, this.#store.dedupeMs(topic));
       const isStated = options.id !== undefined;
       const sequence = await this.#writer.add(message, id ?? fields.id, deadlineMs, isStated);
-      if (sequence > 0) scope?.ledger?.published(topic.name, sequence, fields.sentAt / 1_000);
+      if (sequence > 0) work.task?.ledger?.published(topic.name, sequence, fields.sentAt / 1_000);
       if (id !== undefined) this.#writer.reusedIds.confirmed(id, subject);
       this.#published.value++;
       this.#runtime.figures.topics.published(topic.name, scope?.agent);

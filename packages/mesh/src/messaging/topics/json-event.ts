@@ -186,11 +186,12 @@ function heritageIn(header: string): Heritage {
 
 /** Headers are not signed, so they may only restrict a handler: they can name no tenant, and no subject but that of a budget's counter. */
 function onlyLimits(packed: Uint8Array): Uint8Array {
-  const { hops, trail, limits, rounds = 0, cascade } = readLineage(packed);
+  const { hops, trail, limits, rounds = 0, cascade, loop } = readLineage(packed);
   const accounts = (limits?.accounts ?? []).map((one) =>
     COUNTER.test(one.counter ?? "") && !one.repeat
       ? one
       : Object.assign(one, { counter: undefined, repeat: undefined }),
   );
-  return packLineage({ hops, trail, rounds, cascade, limits: limits && { ...limits, accounts } });
+  const restricting = limits && { ...limits, accounts };
+  return packLineage({ hops, trail, rounds, cascade, loop, limits: restricting });
 }

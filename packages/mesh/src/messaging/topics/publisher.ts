@@ -29,7 +29,6 @@ import { askForbidden } from "../../transport/connection/forbidden-subjects.ts";
 import type { Logger } from "../../base/log.ts";
 import { jsonMessage } from "./json-event.ts";
 import { warnOfChangedParameter } from "./value-warnings.ts";
-import { scopeOf } from "../../runtime/handler-context.ts";
 
 /** Options for publishing an event. `id` and `key` apply only to durable topics. */
 export interface PublishOptions {
@@ -101,7 +100,7 @@ export class Publisher {
       const whole = fillDefaults(this.#topic.schema, value)?.value ?? value;
       const fields = eventFields(work, this.#runtime, this.#topic, whole, options);
       const subject = this.#subject(value);
-      const checking = scopeOf(work)?.checkStall?.();
+      const checking = work.task?.checkStall();
       if (!checking && plainHops(fields.lineage) !== undefined)
         return this.#send(work, subject, fields);
       const kept = { ...fields, payload: fields.payload.slice() };
@@ -125,7 +124,7 @@ export class Publisher {
 
   #send(work: Work, subject: string, fields: EnvelopeFields): Promise<void> {
     const { pauseDetector } = this.#runtime.link;
-    if (!this.#isStream) scopeOf(work)?.noteUnsafeSend?.();
+    if (!this.#isStream) work.execution?.noteUnsafeSend();
     if (!pauseDetector.inDoubt()) return this.#sendNow(work, subject, fields);
     const kept = { ...fields, payload: fields.payload.slice() };
     const send = async (): Promise<void> => this.#sendNow(work, subject, kept);
@@ -142,7 +141,7 @@ export class Publisher {
     if (this.#topic.subject) outbox.sendAlone(jsonMessage(this.#topic, subject, fields));
     else outbox.add(subject, fields, undefined, !this.#topic.unnumbered);
     this.#published.value++;
-    this.#runtime.figures.topics.published(this.#topic.name, scopeOf(work)?.agent);
+    this.#runtime.figures.topics.published(this.#topic.name, work.request?.agent);
     const proven =
       this.#proven.size < MAX_PROVEN
         ? this.#proven.has(subject)

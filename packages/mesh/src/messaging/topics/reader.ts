@@ -7,6 +7,8 @@ import {
   toMeshError,
   toTimerMs,
   isThenable,
+  ON_WAIT,
+  Scope,
   type Topic,
   type MeshError,
 } from "@plexus/core";
@@ -120,7 +122,8 @@ export class TopicReader implements Subscription {
     const { log } = this.#runtime;
     try {
       const envelope = readStored(this.#topic, delivery);
-      const event = new StoredEvent(envelope, delivery, place, log);
+      const scope = new Scope(envelope, { deadlineMs: Infinity, onWait: ON_WAIT.submitted });
+      const event = new StoredEvent(scope, log, { envelope, message: delivery, ...place });
       this.#gate.admit({ start: () => this.#start(event) });
     } catch (error) {
       noteBadMessage(this.#runtime, error, delivery.subject);
@@ -143,8 +146,9 @@ export class TopicReader implements Subscription {
       const value = eventValue(this.#topic, event.envelope.value);
       this.#received++;
       this.#runtime.figures.topics.received(this.#topic.name);
-      const traced = this.#runtime.spans?.around(this.#handler, event, "event", this.#topic);
-      const result = runInScope(event, traced ?? this.#handler, value, event);
+      const { scope } = event;
+      const traced = this.#runtime.spans?.around(this.#handler, scope, "event", this.#topic);
+      const result = runInScope(scope, traced ?? this.#handler, value, event);
       if (!isThenable(result)) this.#done(event);
       else {
         this.#running.add(event);
@@ -203,7 +207,7 @@ export class TopicReader implements Subscription {
     await this.#cursor.end();
     if (!(await settledWithin(this.#gate.idle(), this.#drainTimeoutMs))) {
       const reason = canceledError("The subscription has ended.");
-      for (const event of this.#running) event.cancel(reason);
+      for (const { scope } of this.#running) scope.cancel(reason);
     }
     this.#onEnd();
   }

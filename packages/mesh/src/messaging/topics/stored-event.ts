@@ -1,7 +1,7 @@
-import { ON_WAIT, type Duration, type Envelope, type Topic } from "@plexus/core";
+import type { Duration, Envelope, Topic, Scope } from "@plexus/core";
 import type { z } from "zod";
 import { givenEventId } from "../../base/event-task-id.ts";
-import { Scope, type TaskContext } from "../../runtime/handler-context.ts";
+import { HandlerContext, type TaskContext } from "../../runtime/handler-context.ts";
 import type { EventContext, SubscribeOptions } from "./subscriber.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
@@ -101,28 +101,30 @@ export function readsStore(options: object): options is NamedSubscribeOptions | 
 /** The parts of an event's message that its context shows. */
 export type EventMessage = Pick<Delivery, "sequence" | "storedAt" | "header">;
 
+/** A decoded event, with its message and its place in its topic. */
+export interface ReadEvent<Message extends EventMessage = EventMessage> {
+  readonly envelope: Envelope;
+  readonly message: Message;
+  readonly subject: string;
+  readonly partition: number;
+}
+
 /** The context that the handler of a stored event receives. */
 export class StoredEvent<Message extends EventMessage = Delivery>
-  extends Scope
-  implements StoredEventContext
+  extends HandlerContext
+  implements NamedEventContext
 {
   readonly envelope: Envelope;
   readonly subject: string;
   readonly partition: number;
   readonly delivery: Message;
 
-  constructor(
-    envelope: Envelope,
-    delivery: Message,
-    place: { readonly subject: string; readonly partition: number },
-    log: Logger,
-  ) {
-    super(envelope, Infinity, log);
-    this.onWait = ON_WAIT.submitted;
-    this.envelope = envelope;
-    this.subject = place.subject;
-    this.partition = place.partition;
-    this.delivery = delivery;
+  constructor(scope: Scope, log: Logger, read: ReadEvent<Message>) {
+    super(scope, log);
+    this.envelope = read.envelope;
+    this.subject = read.subject;
+    this.partition = read.partition;
+    this.delivery = read.message;
   }
 
   get sentAt(): number {
@@ -146,6 +148,8 @@ export class StoredEvent<Message extends EventMessage = Delivery>
   }
 
   get deliveries(): number {
-    return 1;
+    const { execution } = this.scope;
+    execution?.noteAttemptRead("context.deliveries");
+    return execution?.attempt ?? 1;
   }
 }

@@ -13,16 +13,18 @@ import {
   token,
   topicPattern,
   isThenable,
+  validate,
+  Scope,
+  ON_WAIT,
   type Duration,
   type Envelope,
   type Topic,
-  validate,
   type Waiting,
 } from "@plexus/core";
 import type { z } from "zod";
 import { Lifetime } from "../../base/lifetime.ts";
 import { nowUs } from "../../base/clock.ts";
-import { Scope, runInScope, type Context } from "../../runtime/handler-context.ts";
+import { runInScope, HandlerContext, type Context } from "../../runtime/handler-context.ts";
 import { explain } from "../../base/schema-issues.ts";
 import type { Cell, HistogramCell } from "../../base/metrics/histogram.ts";
 import { askWithheld } from "../../transport/connection/forbidden-subjects.ts";
@@ -84,8 +86,10 @@ export function eventValue(topic: Topic, input: unknown): unknown {
   throw new MeshError("INVALID_INPUT", `Topic ${topic.name}: ${explain(parsed.error)}`);
 }
 
+const TERMS = { deadlineMs: Infinity, onWait: ON_WAIT.request };
+
 /** An event that is queued or being handled. It is also the context that the handler receives. */
-class Delivery extends Scope implements EventContext, Waiting {
+class Delivery extends HandlerContext implements EventContext, Waiting {
   readonly subject: string;
   readonly sentAt: number;
   readonly seq: number;
@@ -93,7 +97,7 @@ class Delivery extends Scope implements EventContext, Waiting {
   readonly #subscriber: Subscriber;
 
   constructor(subscriber: Subscriber, runtime: Runtime, envelope: Envelope, subject: string) {
-    super(envelope, Infinity, runtime.log);
+    super(new Scope(envelope, TERMS), runtime.log);
     this.#subscriber = subscriber;
     this.subject = subject;
     this.sentAt = envelope.sentAt;
@@ -242,8 +246,9 @@ export class Subscriber implements Subscription {
     this.#runtime.figures.topics.received(this.#topic.name);
     this.#receivedCell.value++;
     try {
-      const traced = this.#runtime.spans?.around(this.#handler, delivery, "event", this.#topic);
-      const result = runInScope(delivery, traced ?? this.#handler, value, delivery);
+      const { scope } = delivery;
+      const traced = this.#runtime.spans?.around(this.#handler, scope, "event", this.#topic);
+      const result = runInScope(scope, traced ?? this.#handler, value, delivery);
       if (isThenable(result) && result !== READY) {
         this.#running.add(delivery);
         result.then(
@@ -258,7 +263,7 @@ export class Subscriber implements Subscription {
 
   #done(delivery: Delivery): void {
     this.#running.delete(delivery);
-    delivery.ended = true;
+    delivery.scope.end();
     this.#gate.release();
   }
 
@@ -316,7 +321,7 @@ export class Subscriber implements Subscription {
     if (!(await settledWithin(this.#gate.idle(), this.#drainTimeoutMs))) {
       this.#lose(this.#gate.clear(), "shutdown");
       const reason = canceledError("The subscription has ended.");
-      for (const delivery of this.#running) delivery.cancel(reason);
+      for (const { scope } of this.#running) scope.cancel(reason);
     }
     this.#onEnd();
   }

@@ -1,6 +1,11 @@
-import { GRAPH_PREFIX, assistantOf, type SpanAttributes, type SpanStart } from "@plexus/core";
+import {
+  GRAPH_PREFIX,
+  assistantOf,
+  type SpanAttributes,
+  type SpanStart,
+  type Scope,
+} from "@plexus/core";
 // OpenTelemetry's semantic conventions 1.45 for messaging, and its GenAI conventions 0.1.0.
-import type { Scope } from "../../runtime/handler-context.ts";
 import type { Traced, TracedKind } from "../../runtime/spans.ts";
 
 const VERBS = { call: "call", task: "submit", event: "publish", command: "send", run: "send" };
@@ -44,9 +49,15 @@ export function handling(
     attributes["gen_ai.conversation.id"] = scope.recipient;
     attributes["plexus.threads"] = contract.name;
   }
-  if (work === "task") attributes["plexus.attempt"] = scope.attemptNumber;
+  if (work === "task") attributes["plexus.attempt"] = scope.execution?.attempt ?? 1;
   const kind = work === "task" || work === "event" ? "consumer" : "server";
-  return { name: `${operation} ${to}`, kind, attributes, input, links: scope.links };
+  return {
+    name: `${operation} ${to}`,
+    kind,
+    attributes,
+    input,
+    links: scope.execution?.task?.links,
+  };
 }
 
 function graphOrAssistant(agent: string): string {

@@ -1,5 +1,5 @@
-import { isSampled, ulidLowBits } from "@plexus/core";
-import { UNDECIDED, isTraceparent } from "../../base/traceparent.ts";
+import { isSampled, ulidLowBits, UNDECIDED } from "@plexus/core";
+import { isTraceparent } from "../../base/traceparent.ts";
 
 const GOLDEN = 0x9e3779b1; // spreads consecutive ids evenly
 

@@ -7,12 +7,13 @@ import {
   traceIdOf,
   tracers,
   ulidToHex,
+  UNDECIDED,
   type SpanStart,
   type Work,
+  type Scope,
 } from "@plexus/core";
 import type { HistogramCell } from "../../base/metrics/histogram.ts";
-import { DISCREET, UNDECIDED, traceparentOf } from "../../base/traceparent.ts";
-import { scopeOf, type Scope } from "../../runtime/handler-context.ts";
+import { DISCREET, traceparentOf } from "../../base/traceparent.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
 import type { Spans, Traced, TracedKind } from "../../runtime/spans.ts";
 import { handling, sending } from "./conventions.ts";
@@ -127,15 +128,16 @@ export class Tracer implements Spans, Recorder {
     if (!this.#logs) return log;
     return keeping(log, (said) => {
       const work = currentWork();
-      const [scope, { step }] = [own ?? scopeOf(work), work];
+      const [scope, { step }] = [own ?? work.request, work];
       const trace =
         own && own !== work.handler ? (own.span ?? own).traceparent : outgoingTrace(work);
-      const task = scope?.executesTask && { task: scope.id, attempt: scope.attemptNumber };
+      const execution = scope?.execution;
+      const task = execution?.task?.isHeld && { task: scope?.id, attempt: execution.attempt };
       const place = { ...task, ...(step && { ...step.name, attempt: step.attempt }) };
       // In a secured mesh every span has the no-content flag (`DISCREET`), so there the flag does not indicate personal data.
       const below = !this.#secured && trace?.endsWith(DISCREET);
       const { attempt } = place as { attempt?: number };
-      if (attempt === undefined || step?.discreet || below || scope?.about) return;
+      if (attempt === undefined || step?.discreet || below || execution?.task?.about) return;
       this.writer!.add({ ...said(), ...place, attempt, at: nowUs() / 1_000, process: this.client });
     });
   }
@@ -162,7 +164,7 @@ export class Tracer implements Spans, Recorder {
     return (...args) => {
       const span = this.#open(describe(args[0]), scope.inherited, scope.id, forgettable);
       span.histogram = duration;
-      scope.span = span;
+      scope.enter(span);
       scope.onCancel((reason) => span.fail(reason)); // the handler may never return
       return inSpan(span, () => handler(...args));
     };

@@ -9,10 +9,10 @@ import {
   type Loop,
   type ChainPlace,
   type Work,
+  type Scope,
 } from "@plexus/core";
 import type { Budget } from "../message-chains.ts";
 import { nowUs } from "../../base/clock.ts";
-import { scopeOf, type Scope } from "../handler-context.ts";
 import { newId } from "../runtime.ts";
 
 /** The limits on model spending in one request's budget. */
@@ -27,7 +27,7 @@ export interface Allowance {
 
 /** The running work's place in its chain, to be stored with a message to `receiver`. Undefined at a chain's start. */
 export function chainPlace(work: Work, receiver?: string): ChainPlace | undefined {
-  const scope = scopeOf(work);
+  const scope = work.request;
   const { limits, tenant: _, ...place } = lineageOf(scope);
   if (scope && receiver && place.hops > 0) place.loop = loopAt(receiver, scope, place);
   if (limits?.hops !== undefined) return { ...place, hopsLeft: limits.hops };
@@ -36,7 +36,7 @@ export function chainPlace(work: Work, receiver?: string): ChainPlace | undefine
 
 /** The loop of a handler's message to a task or an assistant. Its first sender gives it an id. */
 export function loopAt(receiver: string, sender: Scope, { cascade, loop }: Lineage): Loop {
-  const id = cascade?.id ?? loop?.id ?? (sender.loopId ??= `request:${newId()}`);
+  const id = cascade?.id ?? loop?.id ?? sender.loopId(newId);
   return arrivedAt(receiver, id, loop);
 }
 

@@ -14,17 +14,18 @@ import {
   quote,
   readLineage,
   toMeshError,
+  afterPause,
+  FREE_HOPS,
   type Account,
   type Heritage,
   type Limits,
   type Lineage,
   type Cascade,
   type Payer,
-  afterPause,
   type Work,
+  type Scope,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
-import { FREE_HOPS, scopeOf, type Scope } from "../handler-context.ts";
 import { fromEnvironment } from "../../base/environment.ts";
 import type { Chains, Dispatched, Sending } from "../message-chains.ts";
 import { allowancesOf, limitsOf, loopAt } from "./budget.ts";
@@ -80,10 +81,14 @@ export class MessageChains implements Chains {
     special = NOTHING_SPECIAL,
   ): Heritage | undefined {
     const { budget, delayMs = 0, tenant: given, admitted, isDirect, isTask } = special;
-    const scope = special.detached === true ? undefined : scopeOf(work);
+    const scope = special.detached === true ? undefined : work.request;
     const tenant = given === undefined ? work.tenant : namedTenant(given);
     const isCall = capability !== undefined && !isTask;
-    if (budget === undefined && tenant === undefined && !(isCall && scope?.ledger)) {
+    if (
+      budget === undefined &&
+      tenant === undefined &&
+      !(isCall && scope?.execution?.task?.ledger)
+    ) {
       if (scope === undefined) return undefined;
       const { lineage } = scope;
       const isShort = !isTask && typeof lineage === "number" && lineage < this.#longHops;
@@ -113,12 +118,13 @@ export class MessageChains implements Chains {
   }
 
   appended(work: Work, journal: string): Uint8Array | undefined {
-    const scope = scopeOf(work);
+    const scope = work.request;
     if (scope === undefined) return undefined;
     const before = this.#passedOn(scope, 0);
     const cascade = this.#continued(before, work, 0);
     // A follower gets every stored event, so a stopped loop of followers has to end at its append.
-    const stop = this.#runtime.halts.stopOf(cascade);
+    const { halts } = this.#runtime;
+    const stop = halts.stopOf(cascade) ?? (work.isUndoing ? undefined : halts.stopLoop(before));
     if (stop) throw ofOperation(stop);
     const earned = scope.waitedForModel ? 0 : this.#earnedHops(scope);
     const rounds = this.#countRounds(before, journal, 1, earned);
@@ -146,7 +152,7 @@ export class MessageChains implements Chains {
     let allowed: Promise<void> | undefined;
     try {
       const special = budget || detached ? { ...DIRECT, budget, detached } : DIRECT;
-      const depth = detached ? 0 : depthBelow(scopeOf(work));
+      const depth = detached ? 0 : depthBelow(work.request);
       lineage = this.inherit(work, agent, capability, depth, special);
       allowed = this.charge(work, lineage);
     } catch (error) {
@@ -181,7 +187,7 @@ export class MessageChains implements Chains {
     const own = lineageOf(scope);
     if (delayMs >= MS_PER_HOP) return { ...own, hops: 0, rounds: 0, loop: undefined };
     if (own.loop === undefined) return own;
-    const slept = (scope.sleptMs ?? 0) >= MS_PER_HOP;
+    const slept = scope.sleptMs >= MS_PER_HOP;
     const passed = { ...own, loop: { ...own.loop, counts: false, slept } };
     // A counted loop pauses by itself, so the default limit must not end it.
     const isPausable = own.loop.counts && this.#stated === undefined;
@@ -199,7 +205,7 @@ export class MessageChains implements Chains {
     const { stops } = this.#runtime.halts;
     const members = stops.has(cascade.id) ? cascade.members?.split(" ") : undefined;
     const id = members?.find((one) => !stops.has(one) && isCascadeId(one)) ?? cascade.id;
-    const unlisted = cascade.unlisted ?? work.handler?.ledger === undefined;
+    const unlisted = cascade.unlisted ?? work.handler?.execution?.task?.ledger === undefined;
     const { way, others, keyed, latest } = cascade;
     const next = { id, way, others, keyed, latest, ...(unlisted && { unlisted }) };
     return delayMs >= MS_PER_HOP ? afterPause(next) : next;
@@ -316,9 +322,9 @@ export class MessageChains implements Chains {
 }
 
 /** A task that has neither a cascade nor a payer becomes the payer of work that has no ledger. */
-function payerOf({ ledger, agent, id }: Scope, { cascade, payer }: Lineage): Payer | undefined {
+function payerOf({ execution, agent, id }: Scope, { cascade, payer }: Lineage): Payer | undefined {
   if (payer ?? cascade) return payer;
-  return ledger && agent ? [agent, id] : undefined;
+  return execution?.task?.ledger && agent ? [agent, id] : undefined;
 }
 
 /** True if a budget limits calls and names the process that counts them. The root request's own budget names none yet. */

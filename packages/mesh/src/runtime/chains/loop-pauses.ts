@@ -1,18 +1,18 @@
 import { hash } from "node:crypto";
-import { BoundedMap, MeshError, canceledError, type Loop, type PastFailure } from "@plexus/core";
+import { BoundedMap, MeshError, type Loop, type PastFailure } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Chains, CountReturn, PausedLoop } from "../message-chains.ts";
 import type { Runtime } from "../runtime.ts";
 
-/** A loop pauses when its work has come back this often, in all its branches together. */
-const MAX_RETURNS = 1_000;
+/** A loop pauses when its work has come back this often, in all its branches together. Tests lower it. */
+export const loopLimit = { returns: 1_000 };
 /** A process that has seen so many returns names the loop, so that an operator can stop it sooner. */
 const NOTED_RETURNS = 100;
 /** Paused work polls at least every five minutes, which renews its report. */
 const SHOWN_MS = 15 * 60_000;
 const MAX_SHOWN = 100;
 
-/** Pauses the tasks and turns that have come round a loop too often, and reports such loops. */
+/** Pauses the stored work that has come round a loop too often, and reports such loops. */
 export class LoopPauses {
   readonly #runtime: Runtime;
   readonly #paused = new BoundedMap<string, { loop: PausedLoop; atMs: number }>(MAX_SHOWN);
@@ -25,10 +25,8 @@ export class LoopPauses {
   readonly admit: Chains["loops"]["admit"] = ({ loop, cascade, limits }, last, count) => {
     if (!loop?.counts || limits?.accounts.some(({ calls }) => calls !== undefined))
       return undefined;
-    const stop = this.#runtime.halts.stops.get(loop.id);
-    // The stop of a cascade has its own gates, which may spare work for other cascades.
-    if (!stop || cascade) return this.#check(loop, last, count);
-    return Promise.resolve(canceledError(`${stop.by} has stopped ${loop.id}.`));
+    const stop = this.#runtime.halts.stopLoop({ cascade, loop });
+    return stop ? Promise.resolve(stop) : this.#check(loop, last, count);
   };
 
   readonly pausedAt: Chains["loops"]["pausedAt"] = ({ loop }, last) => {
@@ -58,7 +56,7 @@ export class LoopPauses {
       const text = `The work has come round a loop of the stopped cascade ${id}, but may also serve another cascade. A retry handles it.`;
       return new MeshError("CONFLICT", text, { retryable: false });
     }
-    const text = `A loop is paused after ${limit} returns. Continue it with plexus task continue '${id}', or stop it with plexus task cancel --cascade. A listener or a task that should tick forever waits in its own handler with Plexus's sleep(), not with setTimeout.`;
+    const text = `A loop is paused after ${limit} returns. Continue it with plexus task continue '${id}', or stop it with plexus task cancel --cascade. A handler that should tick forever waits with Plexus's sleep(), not with setTimeout.`;
     const paused = { id, way: way.join(" → "), returns: limit };
     if (this.#paused.get(id)?.loop.returns !== limit)
       this.#runtime.log.warn({ loop: paused }, text);
@@ -76,6 +74,8 @@ export class LoopPauses {
   }
 
   #limit(id: string): number {
-    return this.#runtime.halts.continued?.find(({ loop }) => loop === id)?.limit ?? MAX_RETURNS;
+    return (
+      this.#runtime.halts.continued?.find(({ loop }) => loop === id)?.limit ?? loopLimit.returns
+    );
   }
 }

@@ -7,17 +7,17 @@ import {
   encodePayload,
   isSubject,
   isToken,
+  lineageOf,
   type Envelope,
   type Account,
-  lineageOf,
   type Work,
+  type Scope,
 } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
 import { runsPlexus } from "../directory.ts";
 import { ask, askAt } from "../control/control-request.ts";
 import { nowUs } from "../../base/clock.ts";
 import { newId, noteBadMessage, type Runtime } from "../runtime.ts";
-import { scopeOf, type Scope } from "../handler-context.ts";
 import type { Chains, Charge, Expense } from "../message-chains.ts";
 
 const ANSWER_MS = 5_000;
@@ -32,11 +32,11 @@ type CallBudget = Account & { calls: number; counter: string };
 export function storedCountOf({ id, calls }: Account, scope: Scope): Account["stored"] {
   const agent = agentOfTask(scope);
   if (agent === undefined || calls === undefined) return undefined;
-  return [agent, keyOf(`${id} ${scope.id} ${scope.attemptNumber}`)];
+  return [agent, keyOf(`${id} ${scope.id} ${scope.execution!.attempt}`)];
 }
 
 function agentOfTask(scope: Scope | undefined): string | undefined {
-  return scope?.ledger && scope.agent;
+  return scope?.execution?.task?.ledger && scope.agent;
 }
 
 function keyOf(identity: string): string {
@@ -69,7 +69,7 @@ export class MessageCounter {
   ): Promise<number | undefined> {
     const ofTry = repeat && (await this.#addInMemory(keyOf(id + repeat[1]), repeat[0], messages));
     if (ofTry !== undefined) return ofTry;
-    const own = agentOfTask(scopeOf(work));
+    const own = agentOfTask(work.request);
     const total = await (stored
       ? this.#addStored(stored[0], { key: stored[1], calls, messages })
       : this.#addInMemory(id, counter, messages));
@@ -89,17 +89,17 @@ export class MessageCounter {
   }
 
   readonly returns: Chains["tally"]["returns"] = (agent) => async (key, calls) =>
-    (await this.#stored(agent, { key, calls, messages: 1 })) <= calls;
+    (agent ? await this.#stored(agent, { key, calls, messages: 1 }) : this.#add(key)) <= calls;
 
   /**
    * An expense goes to the streams of the payer and of the cascade's last listener, the same way as
    * a count. Work has both if a task's callee has published the event that began its cascade.
    */
   readonly expenses: Chains["tally"]["expenses"] = (work) => {
-    const scope = scopeOf(work);
+    const scope = work.request;
     const { cascade, payer } = lineageOf(scope);
     const [listener] = cascade?.way.at(-1)?.split(".") ?? [];
-    const task = scope?.ledger && scope.id;
+    const task = work.task?.ledger && scope?.id;
     const places = payer ? [payer] : [];
     if (cascade && listener && (cascade.unlisted ?? !task)) places.push([listener, cascade.id]);
     if (!scope || places.length === 0) return undefined;

@@ -1,6 +1,5 @@
-import { TAKES_PARTS, renewalMs, silence, type Envelope } from "@plexus/core";
+import { TAKES_PARTS, renewalMs, silence, type Envelope, type Renewal } from "@plexus/core";
 import { controlFields } from "../control/control-message.ts";
-import type { Renewal } from "../handler-context.ts";
 import type { Runtime } from "../runtime.ts";
 
 /**

@@ -7,8 +7,8 @@ import {
   readName,
   type EffectRecord,
   type ErrorCode,
+  type FollowUp,
 } from "@plexus/core";
-import type { FollowUp } from "./follow-up.ts";
 
 /** These errors leave open whether a command has taken effect, now or in an earlier execution. */
 const UNDECIDED = new Set<ErrorCode>([

@@ -1,6 +1,12 @@
 import { randomUUID } from "node:crypto";
-import { RECORDS, fingerprint, readName, writeName, type EffectRecord } from "@plexus/core";
-import type { FollowUp } from "./follow-up.ts";
+import {
+  RECORDS,
+  fingerprint,
+  readName,
+  writeName,
+  type EffectRecord,
+  type FollowUp,
+} from "@plexus/core";
 import { printOf, type SendEntry } from "./send-group.ts";
 
 /** The stored form of a send. A later one with the same id replaces it. */

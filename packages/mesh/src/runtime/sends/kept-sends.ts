@@ -9,9 +9,11 @@ import {
   settledWithin,
   type EffectRecord,
   type ResultRecords,
+  type Cipher,
+  type KeptSend,
+  type SendOrigin,
 } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
-import type { Cipher, KeptSend } from "./follow-up.ts";
 import { entriesIn, recordOf, worthStoring, type KeptEntry } from "./kept-entries.ts";
 import { changedSend, doubtfulSend, isUndecided, type Waiver } from "./refused-send.ts";
 import { SendGroup, type Search } from "./send-group.ts";
@@ -23,14 +25,6 @@ export interface Sender extends ResultRecords {
   readonly isAutomatic?: boolean | undefined;
   /** Makes the execution fail with an error, even if its code catches it. */
   stop(error: MeshError): MeshError;
-}
-
-/** Where in its execution a send is made. */
-export interface Origin extends Pick<Search<KeptEntry>, "place" | "onWait"> {
-  /** Names the effects and the node around the send. */
-  readonly within: string;
-  /** A send with an id of its own is never refused, because its target judges other content. */
-  readonly statedId?: string | undefined;
 }
 
 /** An execution whose unstored sends take more memory than this stores them and frees it. */
@@ -72,7 +66,7 @@ export class KeptSends {
    * Sends, or returns the result of an equal earlier send. A first execution sends at once.
    * @param id the id of the send if it is new
    */
-  once<T>(send: KeptSend<T>, origin: Origin, id: string): Promise<T> {
+  once<T>(send: KeptSend<T>, origin: SendOrigin, id: string): Promise<T> {
     if (this.#refusal) return Promise.reject(this.#sender.stop(this.#refusal));
     const value = ifReadable(() => lasting(encodePayload(send.content ?? send.value)));
     if (value === undefined) return send.send(id, send.value, false); // which reports the value
@@ -146,7 +140,7 @@ export class KeptSends {
    * @param own the entry of the send, if it turns out to be new
    * @param waited true if the handler may have changed the value since its call
    */
-  async #start(send: KeptSend<unknown>, origin: Origin, own: KeptEntry, waited: boolean) {
+  async #start(send: KeptSend<unknown>, origin: SendOrigin, own: KeptEntry, waited: boolean) {
     const { place } = origin;
     const group = this.#groups.getOrInsertComputed(own.key, () => this.#group(own.key));
     if (!group.enter(place)) {

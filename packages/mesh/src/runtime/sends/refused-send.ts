@@ -1,6 +1,11 @@
-import { MeshError, allowUnhandled, isMeshError, type ErrorCode } from "@plexus/core";
+import {
+  MeshError,
+  allowUnhandled,
+  isMeshError,
+  type ErrorCode,
+  type FollowUp,
+} from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import type { FollowUp } from "./follow-up.ts";
 
 /** The name by which `plexus dlq retry --run` lets a refused send go on. */
 export const CHANGED_SENDS = "changed-sends";

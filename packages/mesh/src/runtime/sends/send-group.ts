@@ -1,5 +1,12 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { decodeCopy, fingerprint, settledWithin, type Intent, type Work } from "@plexus/core";
+import {
+  decodeCopy,
+  fingerprint,
+  settledWithin,
+  type Intent,
+  type Work,
+  type SendPlace,
+} from "@plexus/core";
 import { branchesMs } from "./refused-send.ts";
 
 /** Two sends to one target are equal if these fields are. */
@@ -17,18 +24,10 @@ export interface SendEntry {
   blocks?: boolean;
 }
 
-/** The try of an effect or a node in which a send is made. One execution may make several. */
-export interface Place {
-  /** The same for all tries of that effect or node. */
-  readonly name: string;
-  readonly effect: object | undefined;
-  readonly node: object | undefined;
-}
-
 /** A send without an id that looks for its record. */
 export interface Search<E> {
   readonly content: Content;
-  readonly place?: Place | undefined;
+  readonly place?: SendPlace | undefined;
   /** For a send that has no value to compare: true if it would have led to this entry. */
   readonly explains?: ((entry: E) => boolean) | undefined;
   /** Asks the target whether a send under this id has taken effect, if it can tell. */
@@ -44,7 +43,7 @@ export function printOf(content: Content): string {
   return content.value;
 }
 
-export function placeOfSend({ effect, step }: Work): Place | undefined {
+export function placeOfSend({ effect, step }: Work): SendPlace | undefined {
   const node = step?.execution;
   if (effect === undefined && node === undefined) return undefined;
   return { name: `${step?.name.run} ${effect?.id}`, effect, node };
@@ -61,7 +60,7 @@ export class SendGroup<E extends SendEntry> {
   /** The entries that no send holds, by the fingerprint of their value, oldest first. */
   readonly #unused = new Map<string, E[]>();
   /** The entries that the latest try of each effect or node holds. */
-  readonly #held = new Map<string, { place: Place; entries: E[]; isPartial?: true }>();
+  readonly #held = new Map<string, { place: SendPlace; entries: E[]; isPartial?: true }>();
   /** Resolves when a send next takes an entry. Absent while no send waits. */
   #taken: PromiseWithResolvers<void> | undefined;
 
@@ -77,7 +76,7 @@ export class SendGroup<E extends SendEntry> {
   }
 
   /** Frees the entries of an earlier try for the sends of this one. False if some are forgotten. */
-  enter(place: Place | undefined): boolean {
+  enter(place: SendPlace | undefined): boolean {
     const held = place && this.#held.get(place.name);
     if (!held) return true;
     if (held.place.effect === place.effect && held.place.node === place.node) return true;
@@ -93,7 +92,7 @@ export class SendGroup<E extends SendEntry> {
       if (held.entries.splice(0).length > 0) held.isPartial = true;
   }
 
-  hold(entry: E, place: Place | undefined): E {
+  hold(entry: E, place: SendPlace | undefined): E {
     if (place)
       this.#held
         .getOrInsertComputed(place.name, () => ({ place, entries: [] }))
@@ -112,7 +111,7 @@ export class SendGroup<E extends SendEntry> {
   }
 
   /** Frees the entry of a send that has failed, so that an equal send reuses its id. */
-  release(entry: E, place: Place | undefined): void {
+  release(entry: E, place: SendPlace | undefined): void {
     this.drop(entry, place);
     entry.blocks = false;
     this.blocking.delete(entry);
@@ -120,7 +119,7 @@ export class SendGroup<E extends SendEntry> {
   }
 
   /** Keeps a later try from finding an entry. */
-  drop(entry: E, place: Place | undefined): void {
+  drop(entry: E, place: SendPlace | undefined): void {
     remove((place && this.#held.get(place.name)?.entries) ?? [], entry);
   }
 

@@ -1,6 +1,5 @@
-import { encodePayload, fingerprint, toMeshError } from "@plexus/core";
+import { encodePayload, fingerprint, toMeshError, type Send } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
-import type { Send } from "./follow-up.ts";
 
 /** Further values are logged only as hashes, and further answers not at all. */
 const MAX_BYTES = 64 * 1024;

@@ -15,7 +15,7 @@ import {
 } from "@plexus/core";
 import { termsFor, weightOf, type Motion, type SignedBallot } from "@plexus/core/decisions";
 import { nowMs } from "../../base/clock.ts";
-import { owningTenant, scopeOf } from "../../runtime/handler-context.ts";
+import { owningTenant } from "../../runtime/handler-context.ts";
 import { aboutWhom, validateKey } from "../../base/key.ts";
 import { closedError } from "../../runtime/retry-until-decided.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
@@ -49,7 +49,7 @@ export class Decisions extends BallotBox {
     const stop = new AbortController();
     const { signal } = stop;
     const work = currentWork();
-    const scope = work.request?.ended ? undefined : scopeOf(work);
+    const scope = work.request?.ended ? undefined : work.request;
     const leaveScope = scope?.onCancel((reason) => stop.abort(reason));
     if (scope?.canceled) stop.abort(scope.canceled);
     const unlisten = onAbort(options.signal, () =>

@@ -9,15 +9,37 @@ import {
   type Duration,
   type EffectKey,
   type Topic,
+  type Agent,
+  type Capability,
+  type Scope,
 } from "@plexus/core";
-import { sleepUntil } from "../../runtime/attempts/sleep.ts";
-import { Scope, type Handled, type TaskContext } from "../../runtime/handler-context.ts";
+import { sleepUntil } from "../../runtime/executor/sleep.ts";
+import { HandlerContext, type TaskContext } from "../../runtime/handler-context.ts";
 import type { Logger } from "../../base/log.ts";
 import type { EmitOptions } from "../../base/context.ts";
 import type { EmittedEvent, EmittedEvents } from "../../runtime/sends/emitted-event.ts";
 
-/** The scope of a durable capability's handler, in a task or in a direct call. It collects what the handler emits. */
-export class EmittingScope extends Scope implements TaskContext {
+/** The hosted capability whose handler has a context. */
+export interface Hosted {
+  readonly contract: Agent;
+  readonly capability: Capability;
+  /** The `Mesh` that hosts the capability. */
+  readonly mesh: object;
+}
+
+/** The context of a capability's handler. */
+export class CapabilityContext extends HandlerContext {
+  /** Undefined in a unit test. */
+  readonly hosted: Hosted | undefined;
+
+  constructor(scope: Scope, log: Logger, hosted: Hosted | undefined) {
+    super(scope, log);
+    this.hosted = hosted;
+  }
+}
+
+/** The context of a durable capability's handler, in a task or in a direct call. It collects what the handler emits. */
+export class DurableContext extends CapabilityContext implements TaskContext {
   readonly #publisher: Pick<EmittedEvents, "prepare">;
   readonly #maxBytes: number;
   #emitted: EmittedEvent[] | undefined;
@@ -26,24 +48,24 @@ export class EmittingScope extends Scope implements TaskContext {
 
   /** @param maxBytes the size of the one value in which a task stores its events and its output */
   constructor(
-    envelope: Handled,
-    deadlineMs: number,
-    log: Logger,
-    publisher: Pick<EmittedEvents, "prepare">,
+    scope: Scope,
+    { log, emitted }: { readonly log: Logger; readonly emitted: Pick<EmittedEvents, "prepare"> },
+    hosted: Hosted | undefined,
     maxBytes = MAX_VALUE_BYTES,
   ) {
-    super(envelope, deadlineMs, log);
-    this.#publisher = publisher;
+    super(scope, log, hosted);
+    this.#publisher = emitted;
     this.#maxBytes = maxBytes;
   }
 
   emit(topic: Topic, value: unknown, options?: EmitOptions): void {
-    if (this.canceled) throw this.canceled;
-    if (!this.#collecting || this.ended) {
+    const { scope } = this;
+    if (scope.canceled) throw scope.canceled;
+    if (!this.#collecting || scope.ended) {
       const text = `context.emit() was called after the handler had ended. Await the work that emits, or use mesh.publish().`;
       throw new MeshError("CONFLICT", text, { retryable: false });
     }
-    if (this.effectKey !== undefined || currentWork().step?.run !== undefined) {
+    if (scope.effectKeys.length > 0 || currentWork().step?.run !== undefined) {
       const text = `context.emit() was called inside an effect or a node, which a later execution skips, so the event could be lost. Return the value from there, and emit it afterwards.`;
       throw new MeshError("INVALID_INPUT", text);
     }
@@ -67,13 +89,13 @@ export class EmittingScope extends Scope implements TaskContext {
     const [, ...ids] = given;
     const dueAt = await this.effect([name, ...ids], () => Date.now() + ms);
     if (dueAt > Date.now()) await this.sleepUntil(dueAt, onWait);
-    this.slept(ms);
+    this.scope.slept(ms);
     currentWork().noteProgress(dueAt);
   }
 
   protected sleepUntil(dueAt: number, onWait?: () => void): Promise<void> {
     onWait?.();
-    return sleepUntil(currentWork(), this, dueAt);
+    return sleepUntil(currentWork(), this.scope, dueAt);
   }
 
   /** Refuses further events, and returns those so far. Undefined if there are none. */
@@ -82,10 +104,5 @@ export class EmittingScope extends Scope implements TaskContext {
     this.#collecting = false;
     this.#emitted = undefined;
     return emitted;
-  }
-
-  /** The idempotency key of this handler's effect whose function is running, if one is. */
-  override get effectKey(): string | undefined {
-    return this.effectKeys[0];
   }
 }

@@ -10,20 +10,19 @@ export class EffectGate {
   held = 0;
   #closed: PromiseWithResolvers<never> | undefined;
   #changed: (() => void) | undefined;
+  readonly #check: (() => Promise<void> | undefined) | undefined;
 
-  /**
-   * Runs an effect unless the gate is closed. A nested effect is part of its outer effect, and always runs.
-   * @param check runs first and may close the gate. It returns undefined if there is nothing to wait for.
-   */
-  async pass<T>(
-    check: () => Promise<void> | undefined,
-    effect: () => Promise<T>,
-    isNested: boolean,
-  ): Promise<T> {
+  /** @param check precedes each effect, and may close the gate. It returns undefined if there is nothing to wait for. */
+  constructor(check?: () => Promise<void> | undefined) {
+    this.#check = check;
+  }
+
+  /** Runs an effect unless the gate is closed. A nested effect is part of its outer effect, and always runs. */
+  async pass<T>(effect: () => Promise<T>, isNested = false): Promise<T> {
     if (this.underway === 0 || !isNested) {
       this.held++;
       try {
-        const checking = this.#closed ? undefined : check();
+        const checking = this.#closed ? undefined : this.#check?.();
         if (checking) await checking;
         if (this.#closed) {
           this.#changed?.();
@@ -59,7 +58,7 @@ export class EffectGate {
     this.refuse(canceledError(FAILED));
   }
 
-  /** Rejects all waiting and future effects, because the execution has released its task. */
+  /** Rejects all waiting and future effects, because the execution has released its work. */
   refuse(reason: MeshError): void {
     this.close();
     this.#closed!.reject(reason);

@@ -1,8 +1,7 @@
 import type { CallLimits, ChainPlace, ModelBudgets } from "../base/ambient/inheritance.ts";
-import { ON_WAIT, type OnWait } from "../base/ambient/on-wait.ts";
-import type { ServedRequest } from "../base/ambient/work-parts.ts";
+import { ON_WAIT } from "../base/ambient/on-wait.ts";
 import { currentWork } from "../base/ambient/work.ts";
-import { createUlid, ulidToTraceparent } from "../base/ulid.ts";
+import { createUlid } from "../base/ulid.ts";
 import {
   bothLimits,
   cascadeOf,
@@ -10,7 +9,8 @@ import {
   readLineage,
   type Heritage,
   type Lineage,
-} from "./lineage.ts";
+} from "../wire/lineage.ts";
+import { Scope } from "./scope.ts";
 
 const newId = createUlid(Date.now, Math.random);
 
@@ -40,41 +40,29 @@ export function modelBudgetsOf(work: Inheriting): ModelBudgets {
 }
 
 /** The request of a run, a turn or a job, as that work has stored it. Its handler has ended. */
-export class StoredRequest implements ServedRequest {
-  readonly id: string;
+export class StoredRequest extends Scope {
   /** The request that the work has been started in, if any. */
-  readonly outer: ServedRequest | undefined;
-  readonly traceparent: string;
-  readonly lineage: Heritage;
-  readonly durable: boolean;
-  readonly ended = true;
-  /** When a turn or a job began, in monotonic ms. Their time and their model calls count in a chain. */
-  beganMs: number | undefined;
-  waitedForModel: true | undefined;
-  sleptMs = 0;
-  /** The mesh's scope for the work's messages, once it has sent one. */
-  scope: ServedRequest | undefined;
+  readonly outer: Scope | undefined;
 
-  constructor(outer: ServedRequest | undefined, lineage: Heritage, durable: boolean) {
-    this.id = outer?.id ?? newId();
+  constructor(outer: Scope | undefined, lineage: Heritage, durable: boolean) {
+    const { id = newId(), sender = "", principal, traceparent: trace, agent } = outer ?? {};
+    const onWait = durable ? ON_WAIT.submitted : ON_WAIT.request;
+    super(
+      { id, sender, principal, trace, lineage, depth: 0 },
+      { deadlineMs: Infinity, onWait, agent },
+    );
     this.outer = outer;
-    this.traceparent = outer?.traceparent ?? ulidToTraceparent(this.id);
-    this.lineage = lineage;
-    this.durable = durable;
+    this.end();
   }
 
-  get onWait(): OnWait {
-    return this.durable ? ON_WAIT.submitted : ON_WAIT.request;
+  override get traceparent(): string {
+    return this.inherited ?? super.traceparent;
   }
 
-  renew(): void {
-    this.waitedForModel = true;
-    this.scope?.renew();
-  }
-
-  slept(ms: number): void {
-    this.sleptMs += ms;
-    this.scope?.slept(ms);
+  /** Makes the time and the model calls of a turn or a job count in its chain. */
+  beginTurn(): void {
+    this.begin();
+    this.renew();
   }
 }
 
@@ -105,10 +93,7 @@ export function withinRequest<T>(
     limits,
   });
   const request = new StoredRequest(outer, lineage, joinsCascade && outer?.durable === true);
-  if (chain) {
-    request.beganMs = performance.now();
-    request.renew(); // only turns and their jobs record a chain
-  }
+  if (chain) request.beginTurn(); // only turns and their jobs record a chain
   const left = { handler: undefined, step: undefined, span: undefined, job: undefined };
   return work.with({ ...left, request, chosenTenant: work.tenant }).run(code);
 }
@@ -140,8 +125,7 @@ export function withinCallLimits<T>(
   const before = lineageOf(work);
   const lineage = packLineage({ ...before, limits: bothLimits(before.limits, limits) });
   const request = new CountedRequest(work.request, lineage, work.request?.durable === true);
-  request.beganMs = performance.now();
-  request.renew();
+  request.beginTurn();
   return work.with({ request, repeat: isRepeat ? newId() : undefined }).run(code);
 }
 

@@ -12,9 +12,10 @@ import {
   type AttemptFailure,
   type Entity,
   type RecordedEvent,
+  type Scope,
 } from "@plexus/core";
 import type { z } from "zod";
-import { Scope, type Context, type Handled, type TaskContext } from "../handler-context.ts";
+import { HandlerContext, type Context, type TaskContext } from "../../runtime/handler-context.ts";
 
 /** The context of a command's handler, with the key's state and the `emit` function. Only a durable command records its effects. */
 export interface EntityContext<E extends Entity = Entity>
@@ -41,9 +42,8 @@ export function commandFailure({ error, accident }: AttemptFailure) {
   return { error, accident: (accident === true && isOfService) || isInterruption(error) };
 }
 
-/** The scope of one execution of a command. */
-export class CommandScope extends Scope implements EntityContext {
-  override readonly id: string;
+/** The argument of a command's handler, which folds the events that it emits. */
+export class CommandContext extends HandlerContext implements EntityContext {
   readonly key: string;
   readonly version: number;
   readonly events: RecordedEvent[] = [];
@@ -54,16 +54,13 @@ export class CommandScope extends Scope implements EntityContext {
 
   /** @param maxBytes the size of the one message that records the command */
   constructor(
+    scope: Scope,
+    log: Context["log"],
     contract: Entity,
     active: Pick<EntityContext, "key" | "version" | "state">,
-    id: string,
-    envelope: Handled,
-    deadlineMs: number,
-    log: Context["log"],
     maxBytes = Infinity,
   ) {
-    super(envelope, deadlineMs, log);
-    this.id = id;
+    super(scope, log);
     this.#contract = contract;
     this.#maxBytes = maxBytes;
     this.key = active.key;
@@ -73,16 +70,20 @@ export class CommandScope extends Scope implements EntityContext {
 
   /** A command's id is unique only within its key. */
   protected override get workId(): string {
-    return hash("sha256", JSON.stringify([this.agent, this.key, this.id]), "hex").slice(0, 32);
+    return hash("sha256", JSON.stringify([this.scope.agent, this.key, this.id]), "hex").slice(
+      0,
+      32,
+    );
   }
 
   emit(name: string, data: unknown): void {
-    if (this.canceled) throw this.canceled;
-    if (this.durable && this.effectKeys.length > 0) {
+    const { scope } = this;
+    if (scope.canceled) throw scope.canceled;
+    if (scope.durable && scope.effectKeys.length > 0) {
       const text = `emit(${name}) was called inside an effect, which a later execution skips. Return the value from there, and emit it afterwards.`;
       throw new MeshError("INVALID_CONTRACT", text);
     }
-    if (this.ended) {
+    if (scope.ended) {
       throw new MeshError("CONFLICT", `emit(${name}) after the handler of ${this.key} has ended.`, {
         retryable: false,
       });

@@ -1,6 +1,5 @@
 import {
   DEFAULT_TENANT,
-  Effects,
   asRecorded,
   decodePayload,
   encodeEffectResult,
@@ -10,16 +9,18 @@ import {
   loopEffectOf,
   quote,
   readCall,
+  ON_WAIT,
+  currentWork,
   type NewEffect,
   type EffectKey,
   type EffectOptions,
   type RecordOrigin,
+  type Once,
+  type Send,
 } from "@plexus/core";
 import { ifReadable } from "../base/expected-errors.ts";
-import { EmittingScope } from "../messaging/calls/emitting-scope.ts";
-import type { HandledEvent } from "../messaging/calls/listener-context.ts";
+import type { HandledEvent, ListenerContext } from "../messaging/calls/listener-context.ts";
 import { newId, type Runtime } from "../runtime/runtime.ts";
-import type { Once, Send } from "../runtime/sends/follow-up.ts";
 import { loggedTarget, type LoggedSend } from "../runtime/sends/send-log.ts";
 import { effectAction, effectsOf, jsonIn, sendsOf, type Action } from "./actions.ts";
 import { LoopRecords, choosing, type LoopTurn } from "../durable/dead-letters/loop-records.ts";
@@ -27,6 +28,10 @@ import { effectName } from "../durable/dead-letters/reruns.ts";
 import type { PastTask } from "./past-tasks.ts";
 import { Results, resultId } from "./results.ts";
 import { tenantOfTask } from "../durable/tasks/placement.ts";
+import { DurableContext, type Hosted } from "../messaging/calls/capability-context.ts";
+import { Execution } from "../runtime/executor/execution.ts";
+import { memoryRecords } from "./memory-records.ts";
+import { ReplayedTask } from "./replayed-task.ts";
 
 /** The effects that run again, although they may have a record. */
 export interface Rerun {
@@ -41,52 +46,78 @@ export interface Rerun {
   ): Promise<unknown> | undefined;
 }
 
-/** The context of a replayed handler. It answers from a task's records, and sends nothing. */
-export class ReplayScope extends EmittingScope {
+/** The argument of a handler that is replayed on a finished event. */
+class ReplayContext extends DurableContext implements ListenerContext {
+  readonly event: HandledEvent;
+  readonly #task: FinishedTask;
+
+  constructor(task: FinishedTask, runtime: Runtime, hosted: Hosted) {
+    super(task.execution.scope, runtime, hosted);
+    this.event = task.event;
+    this.#task = task;
+  }
+
+  override effect<T>(
+    key: EffectKey | string,
+    run: (key: string) => T | Promise<T>,
+    options?: EffectOptions,
+  ): Promise<T> {
+    this.#task.noteEffect(key, options);
+    return super.effect(key, run, options);
+  }
+}
+
+/** The finished task of a replayed listener. It answers from the records, and sends nothing. */
+export class FinishedTask extends ReplayedTask {
+  readonly isHeld = false;
+  readonly about = undefined;
+  readonly event: HandledEvent;
+  readonly once: Once = (_, send) => this.logged(send);
+  readonly execution: Execution;
+  readonly context: DurableContext;
   readonly actions: Action[] = [];
   readonly results = new Results();
   /** The names of the shared states that the handler has read. */
   readonly states = new Set<string>();
   /** Resolves with the reason if the handler cannot continue. */
   readonly stopped = Promise.withResolvers<string>();
-  readonly event: HandledEvent;
   readonly #task: PastTask;
   readonly #rerun: Rerun;
-  protected override readonly keyed: Effects;
   readonly #loops = new Map<string, LoopRecords>();
   /** The logged sends that the handler has not repeated yet. */
   readonly #unsent: LoggedSend[];
 
-  constructor({ log, emitted }: Runtime, task: PastTask, rerun: Rerun) {
-    const { sender = "", principal, trace } = task.events[0]?.envelope ?? {};
-    // The event's lineage is left out, because its budgets are spent and its deadline is over.
-    super(
-      { id: task.id, sender, principal, trace, lineage: undefined, depth: 0 },
-      Infinity,
-      log,
-      emitted,
-    );
+  constructor(runtime: Runtime, hosted: Hosted, task: PastTask, rerun: Rerun) {
+    super();
+    const envelope = task.events[0]?.envelope;
+    const { sender = "", principal, trace } = envelope ?? {};
     this.event = task.event;
-    this.once = (_, send) => this.logged(send);
     this.#task = task;
     this.#rerun = rerun;
     this.#unsent = sendsOf(task);
-    this.keyed = new Effects({
+    const store = memoryRecords({
       earlier: () => effectsOf(task).filter((one) => !this.#runsAgain(effectName(one))),
-      copy: asRecorded,
+      carryOut: (...call) => this.#carryOut(...call),
     });
+    this.execution = new Execution(
+      {
+        // The event's lineage is left out, because its budgets are spent and its deadline is over.
+        message: { id: task.id, sender, principal, trace, lineage: undefined, depth: 0 },
+        agent: undefined,
+        tenant: envelope && tenantOfTask(envelope, DEFAULT_TENANT),
+        onWait: ON_WAIT.request,
+        timing: undefined,
+        mayBeLast: true,
+        sends: undefined,
+        records: () => store,
+        task: () => this,
+      },
+      { attempt: task.attempt },
+    );
+    this.context = new ReplayContext(this, runtime, hosted);
   }
 
-  override get tenant(): string | undefined {
-    const envelope = this.#task.events[0]?.envelope;
-    return envelope && tenantOfTask(envelope, DEFAULT_TENANT);
-  }
-
-  override get attemptNumber(): number {
-    return this.#task.attempt;
-  }
-
-  override followUps(): Once | undefined {
+  followUps(): Once {
     return this.once;
   }
 
@@ -96,29 +127,16 @@ export class ReplayScope extends EmittingScope {
     return new Promise(() => {});
   }
 
-  override effect<T>(
-    key: EffectKey | string,
-    run: (key: string) => T | Promise<T>,
-    options?: EffectOptions,
-  ): Promise<T> {
+  /** Lists an outermost effect among the handler's actions. */
+  noteEffect(key: EffectKey | string, options: EffectOptions | undefined): void {
     const { name, input } = readCall(key, options, undefined);
-    const runsAgain = this.#runsAgain(name);
-    const origin = { input, within: this.keyed.enclosing()?.id };
-    if (!runsAgain && this.effectKey === undefined) this.actions.push(effectAction(name, input));
-    const carryOut = async (effect: NewEffect) => {
-      if (!runsAgain || this.ended)
-        return this.stop(`it would run ${quote(name)}, which has no record`);
-      const result = await this.#runAgain(name, origin, effect);
-      effect.finished?.();
-      return result;
-    };
-    return this.keyed.effect(key, run, carryOut, options);
+    if (!this.#runsAgain(name) && !this.#isInEffect) this.actions.push(effectAction(name, input));
   }
 
   /** Answers a send as it was answered then: by the same target if there is one, or else in order. */
   override async logged<T>(send: Send): Promise<T> {
     const { name } = send;
-    if (this.effectKey !== undefined) return this.stop(`it would ${name} inside an effect`);
+    if (this.#isInEffect) return this.stop(`it would ${name} inside an effect`);
     if (name.startsWith("append ")) return this.stop("the events of an append are not recorded");
     const key = loggedTarget(send);
     const named = this.#unsent.filter((one) => one.name === name);
@@ -141,6 +159,20 @@ export class ReplayScope extends EmittingScope {
     if (answer) return (decodePayload(answer) as { answer: T }).answer;
     if (name.startsWith("publish ")) return undefined as T;
     return this.stop(`no answer to ${quote(name)} is recorded`);
+  }
+
+  get #isInEffect(): boolean {
+    return this.execution.runningKeys.length > 0;
+  }
+
+  async #carryOut(effect: NewEffect, key: EffectKey | string, options?: EffectOptions) {
+    const { name, input } = readCall(key, options, undefined);
+    if (!this.#runsAgain(name) || this.execution.scope.ended)
+      return this.stop(`it would run ${quote(name)}, which has no record`);
+    const within = currentWork().effect?.parent?.id;
+    const result = await this.#runAgain(name, { input, within }, effect);
+    effect.finished?.();
+    return result;
   }
 
   #runsAgain(name: string): boolean {

@@ -1,4 +1,5 @@
-import type { Work } from "@plexus/core";
+import type { Work } from "../base/ambient/work.ts";
+
 /** An event, task, command, append or question that a handler sends, and that must take effect once however often the handler runs. */
 export interface FollowUp<T> {
   /** Names the operation in the log, such as `publish sorted`. */
@@ -62,6 +63,25 @@ export interface KeptSend<T> extends Omit<FollowUp<T>, "id"> {
   isPartial?(result: T): boolean;
   /** @param refuse ends an execution that needs more than a partial result */
   replayed?(id: string, value: unknown, refuse?: () => Promise<never>): void;
+}
+
+/** One try of the effect or the node around a send. */
+export interface SendPlace {
+  /** The same for all tries of that effect or node. */
+  readonly name: string;
+  readonly effect: object | undefined;
+  readonly node: object | undefined;
+}
+
+/** Where in its execution a send is made. */
+export interface SendOrigin {
+  /** Names the effects and the node around the send. */
+  readonly within: string;
+  /** A send with an id of its own is never refused, because its target judges other content. */
+  readonly statedId?: string | undefined;
+  readonly place?: SendPlace | undefined;
+  /** Called if the send has to wait for other branches. Returns how long it may wait, in ms. */
+  onWait?(): number;
 }
 
 /** Sends a follow-up unless an earlier execution of the task has sent it. */

@@ -1,5 +1,4 @@
-import { MAX_TIMER_MS, allowUnhandled, raceSignal, type Work } from "@plexus/core";
-import type { Scope } from "../handler-context.ts";
+import { MAX_TIMER_MS, allowUnhandled, raceSignal, type Work, type Scope } from "@plexus/core";
 import { awaitPerson } from "./person-waits.ts";
 
 /** Waits until a time in ms since the epoch, on the terms of a wait for a person. */
@@ -12,7 +11,7 @@ export async function sleepUntil(work: Work, scope: Scope, dueAt: number): Promi
     else timer = setTimeout(look, Math.min(leftMs, MAX_TIMER_MS)).unref();
   };
   look();
-  const unlisten = scope.runningAttempt?.workEnd.listen(() => clearTimeout(timer));
+  const unlisten = scope.execution?.running?.workEnd.listen(() => clearTimeout(timer));
   const wait = { dueAt, hasOwnSignal: false, effects: scope.effectKeys, isKept: true };
   try {
     await awaitPerson(work, wait, () => raceSignal(due.promise, scope.signal));

@@ -5,28 +5,27 @@ import {
   isEffectName,
   loopEffectOf,
   readName,
-  recordedEffects,
   type EffectKey,
-  type EffectOptions,
   type EffectRecord,
-  type MeshError,
   type NewEffect,
   type Permit,
-  type ResultRecords,
+  type Once,
 } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { effectName } from "../durable/dead-letters/reruns.ts";
 import type { FittingTask } from "../durable/releases/open-work.ts";
 import { parseCancelLink, type CancelLink } from "../durable/tasks/cancel-links.ts";
 import { eventOf } from "../durable/tasks/message.ts";
-import type { EffectRecords } from "../durable/workers/effect-records.ts";
 import { FollowUps } from "../durable/workers/follow-ups.ts";
-import { EmittingScope } from "../messaging/calls/emitting-scope.ts";
-import type { HandledEvent } from "../messaging/calls/listener-context.ts";
-import type { Once } from "../runtime/sends/follow-up.ts";
+import type { HandledEvent, ListenerContext } from "../messaging/calls/listener-context.ts";
 import type { Session } from "../session.ts";
 import { addressOf } from "../transport/tasks/task-lane.ts";
 import { tenantOfTask } from "../durable/tasks/placement.ts";
+import { DurableContext, type Hosted } from "../messaging/calls/capability-context.ts";
+import { Execution } from "../runtime/executor/execution.ts";
+import type { Runtime } from "../runtime/runtime.ts";
+import { memoryRecords } from "./memory-records.ts";
+import { ReplayedTask } from "./replayed-task.ts";
 
 /** The reason why a branch of the handler goes no further. */
 export type Stop =
@@ -38,23 +37,41 @@ export type Stop =
   | { readonly at: "send"; readonly why: string };
 
 const isSend = (name: string): boolean => readName(name).kind === "sent";
-const nothing = async (): Promise<void> => {};
 
-/** The context of a handler that is tried on an open task. It answers from the records, and stops where they end. */
-export class OpenScope extends EmittingScope {
+/** The argument of a handler that is tried on an open task. */
+class OpenContext extends DurableContext implements ListenerContext {
+  readonly event: HandledEvent | undefined;
+  readonly #task: OpenTask;
+
+  constructor(task: OpenTask, runtime: Runtime, hosted: Hosted) {
+    super(task.execution.scope, runtime, hosted);
+    this.event = task.event;
+    this.#task = task;
+  }
+
+  protected override sleepUntil(_dueAt: number, onWait?: () => void): Promise<void> {
+    onWait?.();
+    return this.#task.stop({ at: "wait" });
+  }
+}
+
+/** An open task on which a handler is tried. It answers from the records, and stops where they end. */
+export class OpenTask extends ReplayedTask {
+  readonly isHeld = true;
+  readonly about: string | undefined;
+  readonly event: HandledEvent | undefined;
+  /** Set for a listener, all of whose sends have records. */
+  readonly once: Once | undefined;
+  readonly execution: Execution;
+  readonly context: DurableContext;
   readonly stops: Stop[] = [];
   /** The questions and children that the handler has come to, as cancel links. */
   readonly followed = new Set<CancelLink>();
-  /** Resolves when the replay gives the handler up. */
   readonly stopped = Promise.withResolvers<void>();
-  readonly event: HandledEvent | undefined;
   readonly #session: Session;
-  readonly #task: FittingTask;
   readonly #records: readonly EffectRecord[];
   /** The names of the records that the handler has read, and of the effects that it would run. */
   readonly #reached = new Set<string>();
-  readonly #store;
-  protected override readonly keyed;
   readonly #followUps: FollowUps;
   /** The agents of the awaited children that have streams of their own. */
   readonly #owners = new Map<string, string | undefined>();
@@ -62,39 +79,53 @@ export class OpenScope extends EmittingScope {
   #reads = 0;
   #activeMs = nowMs();
 
-  constructor(session: Session, task: FittingTask, records: readonly EffectRecord[]) {
-    const { log, emitted } = session.requireOpen();
-    const { id, sender, principal, trace } = task.envelope;
-    // The lineage is left out, because a replay charges no budget.
-    super({ id, sender, principal, trace, lineage: undefined, depth: 0 }, Infinity, log, emitted);
-    this.onWait = ON_WAIT.submitted;
-    // The inbox then treats the handler as an execution of the task. Its work never ends.
-    this.runningAttempt = {
-      permit: { work: { deaths: 0 }, excuseDeaths: () => undefined } as unknown as Permit,
-      workEnd: new WorkEnd(),
-    };
+  constructor(
+    session: Session,
+    hosted: Hosted,
+    task: FittingTask,
+    records: readonly EffectRecord[],
+  ) {
+    super();
+    const { id, sender, principal, trace, seq } = task.envelope;
+    this.about = task.key?.token;
     this.event = eventOf(task.message);
+    this.once = hosted.capability.on && this.#send;
     this.#session = session;
-    this.#task = task;
     this.#records = records;
     const watched = records.map((record) => ({
       ...record,
       value: () => (this.#reach(record.name), record.value()),
     }));
-    const earlier = () => watched;
-    this.#store = {
-      earlier,
-      write: nothing,
-      keepFirst: nothing,
-      warn() {},
-    };
-    this.keyed = recordedEffects(this.#store);
+    const store = memoryRecords({
+      loaded: records,
+      earlier: () => watched,
+      carryOut: (effect, key) => this.#stopEffect(effect, key),
+    });
+    // The inbox then treats the handler as an execution of the task. Its work never ends.
+    const permit = { work: { deaths: 0 }, excuseDeaths: () => undefined } as unknown as Permit;
+    this.execution = new Execution(
+      {
+        // The lineage is left out, because a replay charges no budget.
+        message: { id, sender, principal, trace, lineage: undefined, depth: 0 },
+        agent: hosted.contract.name,
+        tenant: tenantOfTask(task.envelope, addressOf(task.message.subject).tenant),
+        onWait: ON_WAIT.submitted,
+        timing: undefined,
+        mayBeLast: true,
+        sends: undefined,
+        records: () => store,
+        task: () => this,
+      },
+      { attempt: Math.max(1, seq), running: { permit, workEnd: new WorkEnd() } },
+    );
+    this.context = new OpenContext(this, session.requireOpen(), hosted);
     const byName = new Map(watched.map((record) => [record.name, record]));
-    const keepFirst = async (name: string) =>
-      byName.has(name) ? byName.get(name)!.value() : this.#stopSend();
-    const sends: Partial<EffectRecords> = { earlier, keepFirst, write: nothing };
-    const stop = (error: MeshError) => this.keyed.stop(error);
-    this.#followUps = new FollowUps(this, () => sends as EffectRecords, stop);
+    this.#followUps = new FollowUps(this.execution, {
+      earlier: () => watched,
+      reread: async () => watched,
+      keepFirst: async (name) => (byName.has(name) ? byName.get(name)!.value() : this.#stopSend()),
+      write: async () => {},
+    });
   }
 
   /** The recorded effects that the handler has not come to. An effect stands for those inside it. */
@@ -116,36 +147,6 @@ export class OpenScope extends EmittingScope {
     return this.#reads > 0 ? 0 : nowMs() - this.#activeMs;
   }
 
-  override get tenant(): string | undefined {
-    return tenantOfTask(this.#task.envelope, addressOf(this.#task.message.subject).tenant);
-  }
-
-  override get about(): string | undefined {
-    return this.#task.key?.token;
-  }
-
-  override get attemptNumber(): number {
-    return Math.max(1, this.#task.envelope.seq);
-  }
-
-  override get executesTask(): boolean {
-    return true;
-  }
-
-  override get loadedRecords(): readonly EffectRecord[] {
-    return this.#records;
-  }
-
-  override get resultRecords(): ResultRecords {
-    return this.#store;
-  }
-
-  /** Calls a listener's handler, all of whose sends have records. */
-  asListener(handler: () => unknown): unknown {
-    this.once = this.#send;
-    return handler();
-  }
-
   /** Ends the calling branch. The promise never settles, so that no `catch` can go on. */
   stop(stop: Stop): Promise<never> {
     this.stops.push(stop);
@@ -164,26 +165,7 @@ export class OpenScope extends EmittingScope {
     }
   }
 
-  override effect<T>(
-    key: EffectKey | string,
-    run: (key: string) => T | Promise<T>,
-    options?: EffectOptions,
-  ): Promise<T> {
-    const name = typeof key === "string" ? key : key?.[0];
-    const carryOut = ({ id }: NewEffect) => {
-      this.#reach(id);
-      const isApproval = loopEffectOf(name)?.gate === "approval";
-      return this.stop(isApproval ? { at: "approval" } : { at: "effect", name });
-    };
-    return this.keyed.effect(key, run, carryOut, options);
-  }
-
-  protected override sleepUntil(_dueAt: number, onWait?: () => void): Promise<void> {
-    onWait?.();
-    return this.stop({ at: "wait" });
-  }
-
-  override followUps(id: string | undefined): Once | undefined {
+  followUps(id: string | undefined): Once | undefined {
     return id === undefined ? this.once : this.#send;
   }
 
@@ -205,6 +187,13 @@ export class OpenScope extends EmittingScope {
     this.#sending = followUp.name;
     return this.#followUps.once(work, followUp);
   };
+
+  #stopEffect({ id }: NewEffect, key: EffectKey | string): Promise<never> {
+    const name = typeof key === "string" ? key : key[0];
+    this.#reach(id);
+    const isApproval = loopEffectOf(name)?.gate === "approval";
+    return this.stop(isApproval ? { at: "approval" } : { at: "effect", name });
+  }
 
   #stopSend(): Promise<never> {
     const name = this.#sending;

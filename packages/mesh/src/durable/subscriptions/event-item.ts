@@ -1,51 +1,48 @@
 import {
-  concludeAttempt,
   decodeCopy,
   handlerOnWait,
-  isDoubtful,
-  runAttempt,
   toMeshError,
+  isDoubtful,
   type AttemptFailure,
-  type AttemptedWork,
-  type ChurnSet,
   type Gate,
-  type Gates,
   type MeshError,
   type NextAttempt,
   type Permit,
   type PastFailure,
-  type RunningAttempt,
-  type StoredWork,
   type Topic,
-  type WorkFacts,
   type WorkOutcome,
+  type Envelope,
 } from "@plexus/core";
-import { HELD_POLL_MS } from "../../base/failed-work.ts";
 import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import { eventSubject, readStored } from "../../messaging/topics/read-stored.ts";
-import type { NamedEventHandler } from "../../messaging/topics/stored-event.ts";
+import {
+  StoredEvent,
+  type NamedEventHandler,
+  type ReadEvent,
+} from "../../messaging/topics/stored-event.ts";
 import { eventValue } from "../../messaging/topics/subscriber.ts";
-import { newId, noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
+import { noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import { nakAfter, type EventFailures } from "./event-failures.ts";
 import type { EventLetters } from "./event-letters.ts";
-import { EventScope, type ReadEvent } from "./event-scope.ts";
 import { ACK } from "./lane.ts";
 import { RETRIES, type OpenEvent } from "./open-event.ts";
-import { runHandler } from "../../runtime/attempts/run-handler.ts";
 import { isOfHalt } from "../../runtime/halts.ts";
 import {
   warnOfChangedParameter,
   warnOfVaryingValue,
 } from "../../messaging/topics/value-warnings.ts";
+import type { Execution } from "../../runtime/executor/execution.ts";
+import type { Begin, ItemFacts, WorkItem } from "../../runtime/executor/work-item.ts";
+import { HELD_POLL_MS } from "../../base/failed-work.ts";
 
 /** The ways in which an event gives up its slot. */
 export interface Outcomes {
   conclude(event: OpenEvent, answer: Uint8Array): void;
-  postpone(event: OpenEvent, ms: number): void;
+  postpone(event: OpenEvent, ms: number, endWait?: () => void): void;
   handBack(event: OpenEvent): void;
 }
 
-/** The member of a named subscription, as its attempts use it. */
+/** The member of a named subscription, as its events use it. */
 export interface Member {
   readonly runtime: Runtime;
   readonly topic: Topic;
@@ -54,52 +51,62 @@ export interface Member {
   readonly letters: EventLetters;
   readonly failures: EventFailures;
   readonly outcomes: Outcomes;
-  readonly running: ChurnSet<EventAttempt>;
   countReceived(): void;
-  awaitResume(event: OpenEvent, refusal?: MeshError): void;
+  awaitResume(event: OpenEvent, refusal: MeshError): void;
 }
 
-type Result = ReturnType<Gate<EventAttempt>>;
+type Result = ReturnType<Gate<EventItem>>;
 
-const GATES: Gates<EventAttempt> = {
+export const EVENT_GATES = {
   claim: [loadHistory, awaitOperator, readDeadLetter],
-  prepare: [countDelivery, parse, obeyHalt],
+  read: [countDelivery, parse],
 };
 
-/** One attempt at an event of a named subscription. */
-export class EventAttempt implements AttemptedWork {
+/** An event of a named subscription that has a slot. */
+export class EventItem implements WorkItem {
+  readonly holdsKey = true;
+  readonly wasInterrupted = false; // its attempt's number says so
   readonly member: Member;
   readonly event: OpenEvent;
+  permit: Permit | undefined;
   read: ReadEvent | undefined;
   value: unknown;
-  scope!: EventScope;
-  handling: Promise<unknown> | undefined;
 
   constructor(member: Member, event: OpenEvent) {
     this.member = member;
     this.event = event;
   }
 
+  get message(): Envelope {
+    return this.read!.envelope;
+  }
+
+  get name(): string {
+    return this.member.name;
+  }
+
+  get attempt(): number {
+    return this.event.attempt;
+  }
+
+  get history(): readonly PastFailure[] {
+    return this.event.history;
+  }
+
   get released(): boolean {
     return this.event.state !== "running";
   }
 
-  get permit(): Permit | undefined {
-    return this.event.permit;
+  get loop(): WorkItem["loop"] {
+    const { topic, name } = this.member;
+    return { name: `${topic.name}.${name}`, countReturn: this.event.records.countReturn };
   }
 
-  set permit(permit) {
-    this.event.permit = permit;
+  facts(): ItemFacts {
+    return this.member.failures.facts(this.event);
   }
 
-  start(): void {
-    const { runtime } = this.member;
-    runAttempt(runtime, this, GATES).catch((thrown: unknown) => {
-      if (!this.released) void concludeAttempt(runtime, this, failure(thrown, false));
-    });
-  }
-
-  deathCount(): StoredWork {
+  deathCount(): ReturnType<WorkItem["deathCount"]> {
     const { attempt, lastFailed, records } = this.event;
     const { maxDeliveries } = this.member.failures;
     // Without a stored history, each failure of the handler would pass for a death.
@@ -107,54 +114,39 @@ export class EventAttempt implements AttemptedWork {
     return {
       deaths: isUnknown ? 0 : Math.max(0, attempt - 1 - lastFailed),
       limit: maxDeliveries - lastFailed,
-      describe: () => this.facts().title,
       countDeath: (counts) => this.event.countDeath(counts),
     };
   }
 
-  run(attempt: RunningAttempt): ReturnType<AttemptedWork["run"]> {
-    const { runtime, handler, topic, name, running } = this.member;
+  run(begin: Begin): WorkOutcome | Promise<WorkOutcome> {
+    const { runtime, handler, topic, failures } = this.member;
+    const { attempt, effects } = this.event;
     this.member.countReceived();
-    if (runtime.halts.skips(this.scope, topic.name)) return { value: undefined };
-    this.scope.runningAttempt = attempt;
-    this.scope.onWait = handlerOnWait(this.member.failures.patience, true);
-    if (this.event.attempt > 1 || this.event.history.length > 0) this.scope.repeat = newId();
-    const traced = runtime.spans?.around(handler, this.scope, "event", topic);
-    const ending = runHandler(this.scope, traced ?? handler, this.value);
-    if (!(ending instanceof Promise)) return this.#handled(ending);
-    const ended = runtime.metrics.work.running("subscriber", name);
-    running.add(this);
-    this.handling = ending;
-    return ending.then((outcome) => {
-      ended();
-      running.delete(this);
-      return this.#handled(outcome);
+    const execution = begin({
+      message: this.message,
+      agent: undefined,
+      onWait: handlerOnWait(failures.patience, true),
+      timing: undefined,
+      mayBeLast: attempt >= failures.maxDeliveries,
+      sends: { waiver: "retry" },
+      records: (scope) => effects.begin(scope, { attempt }),
     });
+    const traced = runtime.spans?.around(handler, execution.scope, "event", topic);
+    const context = new StoredEvent(execution.scope, runtime.log, this.read!);
+    return execution.run(traced ?? handler, this.value, context);
   }
 
-  /** A cancellation or a halt is not a failure of the handler. */
-  #handled(outcome: WorkOutcome): WorkOutcome | "left" {
-    if (!("error" in outcome)) return outcome;
-    if (this.member.runtime.halts.skips(this.scope, this.member.topic.name))
-      return { value: undefined };
-    const { error } = outcome;
-    if (this.scope.canceled) this.member.outcomes.handBack(this.event);
-    else if (isOfHalt(error)) this.member.awaitResume(this.event, error);
-    else return failure(error, error === this.scope.broken || isDoubtful(error));
+  /** The halt of an agent that the handler has called is no failure of the handler. */
+  judge({ error }: AttemptFailure, execution: Execution | undefined): AttemptFailure | "left" {
+    if (!isOfHalt(error)) return failure(error, error === execution?.broken);
+    this.member.awaitResume(this.event, error);
     return "left";
   }
 
-  lastFailure(): PastFailure | undefined {
-    return this.event.history.at(-1);
-  }
-
-  facts(): WorkFacts {
-    const attemptReadAs = (this.scope as EventScope | undefined)?.attemptReadAs;
-    return { ...this.member.failures.facts(this.event), attemptReadAs };
-  }
-
-  async complete(): Promise<void> {
+  async complete(outcome: WorkOutcome): Promise<void> {
     const { event, member } = this;
+    if ("error" in outcome)
+      member.runtime.log.warn(this.facts().fields, `an event is skipped: ${outcome.error.message}`);
     if (event.partition === RETRIES) await member.letters.conclude(event, { value: undefined });
     member.outcomes.conclude(event, ACK);
   }
@@ -165,7 +157,7 @@ export class EventAttempt implements AttemptedWork {
     const { refusals, delayMs } = next;
     member.failures.add(event, error, next);
     await event.note();
-    if (refusals) member.outcomes.postpone(event, delayMs);
+    if (refusals) member.outcomes.postpone(event, delayMs, endWait);
     else member.outcomes.conclude(event, nakAfter(delayMs));
   }
 
@@ -175,14 +167,18 @@ export class EventAttempt implements AttemptedWork {
     if (event.isHeld) member.outcomes.postpone(event, HELD_POLL_MS);
     else member.outcomes.conclude(event, answer);
   }
+
+  leave(): void {
+    this.member.outcomes.handBack(this.event);
+  }
 }
 
-function loadHistory({ event }: EventAttempt): Result {
+function loadHistory({ event }: EventItem): Result {
   return event.repeated ? event.load() : undefined;
 }
 
 /** Keeps an event's partition waiting while the event is a doubtful dead letter. */
-function awaitOperator({ event, member }: EventAttempt): Result {
+function awaitOperator({ event, member }: EventItem): Result {
   const last = event.history.at(-1); // a retry of the letter may have replaced the event's note
   const mayBeHeld = last ? isDoubtful(last) : event.effects.isUsed;
   if (event.partition === RETRIES || !(event.isHeld || mayBeHeld)) return undefined;
@@ -196,12 +192,12 @@ function awaitOperator({ event, member }: EventAttempt): Result {
   });
 }
 
-function readDeadLetter(attempt: EventAttempt): Result {
-  const { event, member } = attempt;
+function readDeadLetter(item: EventItem): Result {
+  const { event, member } = item;
   if (event.partition !== RETRIES) return undefined;
   return member.letters.read(event).then(
     (read) => {
-      attempt.read = read;
+      item.read = read;
       return read ? undefined : member.outcomes.conclude(event, ACK);
     },
     (thrown: unknown) => failure(thrown, !toMeshError(thrown).retryable),
@@ -209,15 +205,15 @@ function readDeadLetter(attempt: EventAttempt): Result {
 }
 
 /** Stores that a death counts again, after the event has only waited. */
-function countDelivery({ event }: EventAttempt): Result {
+function countDelivery({ event }: EventItem): Result {
   return event.counts ? undefined : event.note();
 }
 
-function parse(attempt: EventAttempt): Result {
-  const { event } = attempt;
-  const { runtime, topic, name, failures } = attempt.member;
+function parse(item: EventItem): Result {
+  const { event } = item;
+  const { runtime, topic, name } = item.member;
   const { delivery: message, partition } = event;
-  let { read } = attempt;
+  let { read } = item;
   try {
     read ??= {
       envelope: readStored(topic, message),
@@ -225,15 +221,15 @@ function parse(attempt: EventAttempt): Result {
       subject: eventSubject(topic, message.subject),
       partition,
     };
-    attempt.value = eventValue(topic, decodeCopy(read.envelope.payload));
+    item.value = eventValue(topic, decodeCopy(read.envelope.payload));
     const given = read.envelope.value;
-    warnOfChangedParameter(runtime.log, topic, given, attempt.value);
+    warnOfChangedParameter(runtime.log, topic, given, item.value);
     warnOfVaryingValue(runtime.log, topic, read.envelope.payload);
-    if (lacksField(given, attempt.value)) {
+    if (lacksField(given, item.value)) {
       const parsing = { owner: topic.name, name, schema: topic.schema, given, once: true };
-      warnOfDropped(runtime.log, parsing, attempt.value);
+      warnOfDropped(runtime.log, parsing, item.value);
     }
-    attempt.scope = new EventScope(event, read, event.attempt >= failures.maxDeliveries);
+    item.read = read;
     return undefined;
   } catch (error) {
     if (read === undefined) noteBadMessage(runtime, toMeshError(error), message.subject);
@@ -243,13 +239,7 @@ function parse(attempt: EventAttempt): Result {
   }
 }
 
-function obeyHalt({ event, member }: EventAttempt): Result {
-  if (!member.runtime.halts.ofProcess) return undefined;
-  member.awaitResume(event);
-  return "left";
-}
-
 /** `maxDeliveries` applies to every error, also to one that is not `retryable`. */
-function failure(thrown: unknown, final: boolean): AttemptFailure {
+export function failure(thrown: unknown, final: boolean): AttemptFailure {
   return { error: toMeshError(thrown), accident: true, final };
 }

@@ -1,0 +1,77 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { keyHold, DEFAULT_LIMITS } from "../../../packages/mesh/src/base/drain-limits.ts";
+import { fired, useMeshes } from "../../support/mesh.ts";
+import { warningLog } from "../../support/stored-events.ts";
+import { PATIENTLY, failingKinds, type Handler, type HandlerKind } from "./kinds.ts";
+
+const meshes = useMeshes();
+
+/** Changes the numbers of a limit until the test ends. */
+function scaled<T extends object>(limit: T, values: Partial<T>): void {
+  const before = { ...limit };
+  Object.assign(limit, values);
+  onTestFinished(() => void Object.assign(limit, before));
+}
+
+/** Drains a host whose handler has begun the first of two pieces, while another host is ready. */
+async function deploy(kind: HandlerKind, old: Handler, next: Handler, drainTimeout?: number) {
+  const log = warningLog();
+  const [mesh, other] = [await meshes.join({ log }), await meshes.join()];
+  let hasBegun = false;
+  const begin: Handler = (...given) => ((hasBegun = true), old(...given));
+  const host = await kind.host(mesh, begin, drainTimeout ? { drainTimeout } : {});
+  for (const piece of [1, 2]) await kind.send(other, piece);
+  await vi.waitUntil(() => hasBegun, PATIENTLY);
+  await kind.host(other, next);
+  await host[Symbol.asyncDispose]();
+  return log.warnings;
+}
+
+test("a drain waits for a running effect, which the next host does not repeat", async () => {
+  scaled(DEFAULT_LIMITS, { workMs: 200 });
+  const failures = await failingKinds(async (kind) => {
+    const [paid, done] = [[] as number[], new Set<number>()];
+    const handler: Handler = async (piece, context) => {
+      await context.effect("pay", async () => {
+        paid.push(piece);
+        if (paid.length === 1) await sleep(3_000, undefined, { signal: context.signal });
+      });
+      await context.effect("confirm", () => void done.add(piece));
+    };
+    await deploy(kind, handler, handler);
+    await vi.waitUntil(() => done.size === 2, PATIENTLY);
+    expect(paid.toSorted()).toEqual([1, 2]);
+  });
+  expect(failures).toEqual({});
+});
+
+test("a drain that runs out of time logs that, and holds the key while the handler runs", async () => {
+  scaled(keyHold, { ms: 10_000 });
+  const failures = await failingKinds(async (kind) => {
+    const seen: string[] = [];
+    const deaf: Handler = async (_, { signal }) => {
+      await fired(signal);
+      await sleep(3_000);
+      seen.push("the old handler has ended");
+      throw signal.reason;
+    };
+    const warnings = await deploy(kind, deaf, async (piece) => seen.push(`piece ${piece}`), 100);
+    await vi.waitUntil(() => seen.length === 3, PATIENTLY);
+    expect(seen[0]).toBe("the old handler has ended");
+    expect(warnings).toContainEqual(expect.stringContaining("the drain has run out of time"));
+  });
+  expect(failures).toEqual({});
+});
+
+test("a handler that never ends does not keep its key or its host for ever", async () => {
+  scaled(keyHold, { ms: 300 });
+  const failures = await failingKinds(async (kind) => {
+    const done = new Set<number>();
+    const hang: Handler = () => new Promise(() => {});
+    const warnings = await deploy(kind, hang, async (piece) => done.add(piece), 100);
+    await vi.waitUntil(() => done.size === 2, PATIENTLY);
+    expect(warnings).toContainEqual(expect.stringContaining("ignores its signal"));
+  });
+  expect(failures).toEqual({});
+});

@@ -1,0 +1,61 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { loopLimit } from "../../../packages/mesh/src/runtime/chains/loop-pauses.ts";
+import { useMeshes } from "../../support/mesh.ts";
+import { warningLog } from "../../support/stored-events.ts";
+import { PATIENTLY, failingKinds, type HandlerKind } from "./kinds.ts";
+
+const meshes = useMeshes();
+const RETURNS = 20;
+/** The first piece, the return that is free, and a first task, which no handler has sent. */
+const UNCOUNTED = 3;
+
+/** Starts a handler that sends itself the next piece, and resolves once that loop has paused. */
+async function pausedLoop(kind: HandlerKind) {
+  const log = warningLog();
+  const mesh = await meshes.join({ log });
+  const handled: number[] = [];
+  await kind.host(mesh, async (piece) => {
+    if (handled.push(piece) <= 10 * RETURNS && piece > 0) await kind.send(mesh, piece + 1);
+  });
+  await kind.send(mesh, 1);
+  const pauses = () => log.warnings.filter((text) => text.startsWith("A loop is paused"));
+  await vi.waitUntil(() => pauses().length > 0 || handled.length > 10 * RETURNS, PATIENTLY);
+  expect(handled.length - RETURNS).toBeOneOf([UNCOUNTED - 1, UNCOUNTED]);
+  return { mesh, handled, pauses, id: /continue '(.+?)'/.exec(pauses()[0]!)![1]! };
+}
+
+function shortenLoops(): void {
+  const { returns } = loopLimit;
+  loopLimit.returns = RETURNS;
+  onTestFinished(() => void (loopLimit.returns = returns));
+}
+
+test("a loop pauses, and goes on as far again when an operator continues it", async () => {
+  shortenLoops();
+  const failures = await failingKinds(async (kind) => {
+    const { mesh, handled, pauses, id } = await pausedLoop(kind);
+    const before = handled.length;
+    const order = { loop: id, limit: 2 * RETURNS };
+    await sessionOf(mesh).halting.change("continued", (now = []) => [...now, order]);
+    await vi.waitUntil(() => pauses().length === 2, PATIENTLY);
+    expect(handled).toHaveLength(before + RETURNS);
+  });
+  expect(failures).toEqual({});
+});
+
+test("the stop of a paused loop ends it, and lets other work go on", async () => {
+  shortenLoops();
+  const failures = await failingKinds(async (kind) => {
+    const { mesh, handled, id } = await pausedLoop(kind);
+    await mesh.tasks.stopCascade(id);
+    await kind.send(mesh, 0);
+    await vi.waitUntil(() => handled.includes(0), PATIENTLY);
+    await sleep(300);
+    // A follower gets every event, so its loop ends at the append.
+    expect(handled.length).toBeLessThanOrEqual(RETURNS + UNCOUNTED + 1);
+    expect(await mesh.tasks.deadLetters.list()).toEqual([]);
+  });
+  expect(failures).toEqual({});
+});
