@@ -67,5 +67,6 @@ test.each([
   await mesh.queues.resume("printer.page");
   await start();
   await book.result();
-  expect(repeats).toHaveLength(expected);
+  const overruns = repeats.filter((text) => text.includes("the drain has run out of time"));
+  expect([overruns.length, repeats.length]).toEqual([expected, 2 * expected]);
 });

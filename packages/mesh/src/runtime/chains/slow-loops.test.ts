@@ -24,17 +24,16 @@ test("a wait for a model is no rest, so a loop ends at the maxHops that is set",
   expect(got).toEqual([0, 1, 2, 3]);
 });
 
-test("without a bound, a loop through a journal is reported and goes on", async () => {
+test("without a bound, a loop of plain subscribers is reported and goes on", async () => {
   const mesh = await meshes.join();
-  const steps = mesh.journal(Steps);
   let last = 0;
-  await steps.follow(async ({ data }) => {
+  await mesh.subscribe(Echo, async (n) => {
     await think(0);
-    if ((last = data) < 110) await steps.append("k", { type: "taken", data: data + 1 });
+    if ((last = n) < 110) await mesh.publish(Echo, n + 1);
   });
-  await steps.append("k", { type: "taken", data: 0 });
+  await mesh.publish(Echo, 0);
   await expect.poll(() => last, patient).toBe(110);
-  expect(await metric(mesh, "plexus_slow_loops_total", { loop: "steps → steps" })).toBe(1);
+  expect(await metric(mesh, "plexus_slow_loops_total", { loop: "echo → echo" })).toBe(1);
 });
 
 test("with a bound, the looping follower waits as a dead letter, and its retry skips nothing", async () => {

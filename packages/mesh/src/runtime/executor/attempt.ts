@@ -33,7 +33,7 @@ type Outcome = WorkOutcome | "left";
 export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<End> {
   readonly item: Item;
   /** Set while the handler runs. */
-  handler: { readonly execution: Execution; readonly ending: Promise<unknown> } | undefined;
+  handler: Execution | undefined;
   readonly #runtime: Runtime;
   readonly #kind: KindRules<Item>;
   #ownPermit: Permit | undefined;
@@ -144,7 +144,7 @@ export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<E
 
   /** Calls `interrupt` as soon as that wastes no model call and no running effect. */
   handOn(interrupt: (cause: LeaveCause) => void): void {
-    const { gate, scope } = this.handler!.execution;
+    const { gate, scope } = this.handler!;
     if (gate.underway === 0) return scope.receiving ? undefined : interrupt("drain_timeout");
     gate.close(() => {
       if (gate.underway > 0) return;
@@ -159,7 +159,7 @@ export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<E
    */
   interrupt(reason: MeshError, cause: LeaveCause, holdMs: number): Promise<void> | undefined {
     if (this.handler === undefined || this.released) return undefined;
-    const { execution, ending } = this.handler;
+    const execution = this.handler;
     const { log } = this.#runtime;
     const { title, fields } = this.item.facts();
     if (cause === "drain_timeout" && !execution.scope.canceled)
@@ -167,11 +167,11 @@ export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<E
     execution.scope.cancel(reason);
     execution.gate.refuse(reason);
     const leave = async (): Promise<void> => {
-      const handling = this.#kind.awaitsCanceled ? ending : execution.handling;
+      const { handling } = execution;
       const isHeld = this.item.holdsKey && holdMs > 0;
       const hasEnded = !isHeld || (await settledWithin(Promise.allSettled([handling]), holdMs));
       await execution.keepResults(undefined, KEEP_MS);
-      if (this.handler === undefined || this.released) return;
+      if (this.released) return;
       if (!hasEnded) log.warn(fields, `${title} ignores its signal, and now loses its key`);
       this.leave(reason, cause);
       execution.abandon();
@@ -186,12 +186,13 @@ export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<E
   }
 
   async #supervise(execution: Execution, ending: Promise<WorkOutcome>): Promise<WorkOutcome> {
-    const { name, owner, awaitsCanceled } = this.#kind;
+    const { name, owner } = this.#kind;
     // A task's slot measures the handler instead, so that its waits do not count.
     const ended = execution.task ? undefined : this.#runtime.metrics.work.running(name, owner);
-    this.handler = { execution, ending };
+    this.handler = execution;
     let outcome = await ending;
-    if (this.#leaving && !(awaitsCanceled && "value" in outcome)) {
+    // A handler may return early because of its signal, so its success no longer counts.
+    if (this.#leaving) {
       await this.#leaving;
       outcome = { error: execution.scope.canceled! };
     }

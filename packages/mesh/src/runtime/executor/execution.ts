@@ -58,7 +58,7 @@ export interface Supervisor {
   readonly repeat?: string | undefined;
   /** The message's lineage, with the work's place in a loop. */
   readonly lineage?: Heritage | undefined;
-  /** True if a canceled handler is awaited, and may still succeed. */
+  /** True if a canceled handler is awaited until it ends, or until `abandon`. */
   readonly awaitsCanceled?: boolean;
   /** Called with the outcome to come, if the handler has not ended at once. */
   supervise?(execution: Execution, ending: Promise<WorkOutcome>): Promise<WorkOutcome>;

@@ -132,7 +132,7 @@ export class Executor<Item extends WorkItem<End>, End = void> {
       const halt = obeys === "capability" ? halts.stop(owner, attempt.item.name) : ofProcess;
       const stop = attempt.checkStop();
       if (halt) void attempt.interrupt(halt, "halted", awaitsCanceled ? MAX_TIMER_MS : 0);
-      else if (stop) attempt.handler?.execution.scope.cancel(stop.error);
+      else if (stop) attempt.handler?.scope.cancel(stop.error);
     }
   }
 }

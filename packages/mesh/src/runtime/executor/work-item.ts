@@ -28,7 +28,7 @@ export interface KindRules<Item> {
   readonly halts: "capability" | "process" | "none";
   /** False if the handler must get the work even after an operator has stopped its cascade. */
   readonly isStoppable: boolean;
-  /** True if a canceled handler is awaited, and may still succeed. */
+  /** True if a handler that a halt or a stop has canceled is awaited, however long it takes. */
   readonly awaitsCanceled: boolean;
   /** The checks before the handler, in their order. */
   readonly gates: {
