@@ -59,16 +59,11 @@ const campaigns = sized(Object.keys(CAMPAIGNS), []);
 /** The benches install their peers in test/, and an interrupted run leaves its scratch folders there. */
 const foreign = ["**/node_modules/**", "test/**/.*/**"];
 const elsewhere = [...brokerless, ...waiting, ...campaigns, ...foreign];
-const setupFiles = [
-  "test/support/seed.ts",
-  "test/suite/undo.ts",
-  "test/suite/print-log.ts",
-  "test/suite/build-releases.ts",
-];
+const setupFiles = ["test/support/seed.ts", "test/suite/undo.ts", "test/suite/print-log.ts"];
 
 /**
  * The phases of a run, in their order. Each has as many workers as keep two cores busy without starving the tests that measure time.
- * The first two leave time for building images and earlier releases.
+ * The first two leave time for building images.
  */
 const phases: NonNullable<TestProjectInlineConfiguration["test"]>[][] = [
   [{ name: "waiting", include: waiting, setupFiles, maxWorkers: 10 }],

@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
-import { constants, setPriority } from "node:os";
+import { constants } from "node:os";
 import { fileURLToPath } from "node:url";
 
 const forwarded = ["SIGINT", "SIGTERM", "SIGHUP", "SIGWINCH"];
@@ -22,8 +22,8 @@ export class Interrupted extends Error {
  * Runs a program to its end and passes on the signals that this process gets meanwhile.
  * @param {string} command
  * @param {string[]} args
- * @param {{ env?: NodeJS.ProcessEnv, cwd?: string, stdio?: unknown[], capture?: boolean, yields?: boolean }} [options] capture: collect the output, print
- * none; yields: use only the processor time that others leave
+ * @param {{ env?: NodeJS.ProcessEnv, cwd?: string, stdio?: unknown[], capture?: boolean }} [options] capture: collect the output, print
+ * none
  * @returns {Promise<{ code: number, output: string }>} code is 128 + n after a signal
  * @throws Interrupted after a signal that was passed on, if the output was captured
  */
@@ -31,7 +31,6 @@ export async function run(command, args, options = {}) {
   const stdio = options.stdio ?? (options.capture ? ["ignore", "pipe", "pipe"] : "inherit");
   // In a session of its own, so that a terminal's Ctrl-C reaches it by this process only, and so exactly once.
   const child = spawn(command, args, { ...options, stdio, detached: true });
-  if (options.yields && child.pid !== undefined) lowerPriority(child.pid);
   let output = "";
   for (const stream of [child.stdout, child.stderr]) {
     stream?.setEncoding("utf8").on("data", (text) => (output += text));
@@ -59,16 +58,6 @@ export async function run(command, args, options = {}) {
   } finally {
     for (const name of forwarded) process.removeListener(name, pass);
   }
-}
-
-function lowerPriority(pid) {
-  const lowest = constants.priority.PRIORITY_LOW;
-  try {
-    setPriority(pid, lowest);
-  } catch {
-    // It has ended already.
-  }
-  setSessionPriority(pid, lowest);
 }
 
 /** Linux may share the processors among sessions first, whatever the priorities within them. New sessions do not inherit this. */

@@ -67,10 +67,9 @@ export async function test(given) {
     fromConda(),
     system.install(),
   ]);
-  const [tests] = await Promise.all([
-    system.provide(() => vitest(node, { ...env, PLEXUS_TEST_RUN: isQuick ? "quick" : "" }, args)),
-    isWhole && buildReleases(node, env),
-  ]);
+  const tests = await system.provide(() =>
+    vitest(node, { ...env, PLEXUS_TEST_RUN: isQuick ? "quick" : "" }, args),
+  );
   for (const note of [...system.skipped, ...lacks.filter(Boolean)]) say(note);
   if (isQuick) console.log("This was the quick run. `npm test -- --all` runs every test.");
   return summary(...checks, tests);
@@ -125,13 +124,6 @@ async function pass(wanted, env) {
   };
   const failures = (await Promise.all(wanted.map(failureOf))).flat();
   return { passed: wanted.length - failures.length, failed: failures.length, failures };
-}
-
-/** Builds ahead what test/upgrade runs. If that fails, those tests try again and say why. */
-function buildReleases(node, env) {
-  const script = '(await import("./test/upgrade/released-build.ts")).buildReleases()';
-  const args = [...dieWithParent, "--input-type=module", "--eval", script];
-  return run(node, args, { cwd: root, env: { GOGC: "400", ...env }, capture: true, yields: true });
 }
 
 async function vitest(node, env, args) {

@@ -1,5 +1,5 @@
 import { pickPort } from "@plexus/testing";
-import { RELEASES, buildReleases, releasedBuild } from "../upgrade/released-build.ts";
+import { LATEST, buildRelease } from "../upgrade/support/releases.ts";
 import type { BrokerSetup } from "./brokers.ts";
 import { now, sleep } from "./clock.ts";
 import { startRestate } from "./durable/restate-server.ts";
@@ -155,7 +155,7 @@ type Turn = `${"today" | "previous"}, ${"quick" | "chain"}`;
 /** Today's listeners and those of the latest release, in turns. */
 export const previous: Bench<Turn> = {
   contenders: ["today, quick", "previous, quick", "today, chain", "previous, chain"],
-  legend: { "previous, quick": "the last release in test/upgrade/released-build.ts" },
+  legend: { "previous, quick": "the last release in test/upgrade/support/releases.ts" },
   rounds: { full: 5, quick: 1 },
   bars: (["quick", "chain"] as const).flatMap((work) => {
     const toPrevious = (name: string): Figure<Turn> => ({
@@ -165,9 +165,9 @@ export const previous: Bench<Turn> = {
     return [{ ...toPrevious(RATE), is: "at least" as const, bar: 0.97 }, toPrevious(CPU)];
   }),
   brokers: () => ({ flushed: true }),
-  sample(turn, site) {
+  async sample(turn, site) {
     const contender = turn.endsWith("quick") ? "plexus, quick" : "plexus, chain";
-    const release = turn.startsWith("previous") ? latestRelease() : undefined;
+    const release = turn.startsWith("previous") ? await buildRelease(LATEST) : undefined;
     return sample(SETUPS[contender], site, release);
   },
 };
@@ -204,12 +204,6 @@ export const subscriptions: Bench<Way> = {
     return sample([handler === "listener" ? "plexus" : "subscription", LOADS[load]], site);
   },
 };
-
-function latestRelease(): string {
-  const commit = RELEASES.at(-1)!;
-  buildReleases([commit]);
-  return releasedBuild(commit);
-}
 
 /** @param release the folder of a released build, on which the processes then run */
 async function sample(setup: Setup, site: Site, release?: string): Promise<Measurement[]> {

@@ -1,4 +1,4 @@
-import { latestDemo } from "../upgrade/released-build.ts";
+import { buildLatestDemo } from "../upgrade/support/releases.ts";
 import { HEADROOM } from "./headroom/figures.ts";
 import { Remote } from "./remote.ts";
 import type { TradingDesk } from "./roles/trading-desk.ts";
@@ -15,7 +15,7 @@ export const headroom: Bench<Turn> = {
   contenders: ["today", "previous", "today, flooded", "previous, flooded"],
   legend: {
     today: "the trading demo at 10,000 signals/s for 20 s, from a cold start",
-    previous: "the last release in test/upgrade/released-build.ts",
+    previous: "the last release in test/upgrade/support/releases.ts",
     "today, flooded": "500,000 signals as fast as the demo takes them, from a cold start",
   },
   rounds: { full: 5, quick: 1 },
@@ -53,7 +53,7 @@ export const headroom: Bench<Turn> = {
 };
 
 async function sample(turn: Turn, { servers, brokerPid, quick }: Site): Promise<Measurement[]> {
-  const release = turn.startsWith("previous") ? latestDemo() : undefined;
+  const release = turn.startsWith("previous") ? await buildLatestDemo() : undefined;
   await using desk = Remote.start<TradingDesk>("trading-desk", { release });
   const isFlooded = turn.endsWith("flooded");
   const [rate, seconds] = isFlooded ? [200_000, 2.5] : [10_000, 20];

@@ -10,13 +10,14 @@ import {
 } from "@plexus/testing";
 import { startPaidCalls } from "../support/paid-calls.ts";
 import { KINDS, deathsLogged, untilShared, workOf } from "../support/paid-work.ts";
-import { start, type Build } from "../upgrade/processes.ts";
-import { NINTH_RELEASE, buildReleases } from "../upgrade/released-build.ts";
+import { OldRelease } from "../upgrade/support/old-release.ts";
+import { start } from "../upgrade/support/processes.ts";
+import { LATEST, buildRelease } from "../upgrade/support/releases.ts";
 import type { Campaign, CampaignOptions } from "./campaign.ts";
 import { quiet } from "./quiet.ts";
 
 const FAULTS = 100; // of each of the two kinds
-const BUILDS = ["current", NINTH_RELEASE] as const;
+const BUILDS = ["current", LATEST] as const;
 const HOSTS = 2;
 const OPEN = 4; // of each kind of work
 const CALL_MS = 4_000;
@@ -42,7 +43,7 @@ export const livingHostCampaign: Campaign = {
   async run(options) {
     const { faults = ["restart", "cut"], scale } = options;
     const count = Math.ceil(FAULTS * scale);
-    buildReleases([NINTH_RELEASE]);
+    await buildRelease(LATEST);
     const results = await Promise.all(
       faults.map(async (fault) => {
         const [current, released] = await (fault === "cut" ? cuts : restarts)(count, options);
@@ -56,7 +57,7 @@ export const livingHostCampaign: Campaign = {
       lines: results.flatMap(({ fault, current, released }) => [
         `${count} ${fault === "cut" ? "cut connections of living hosts" : "rolling restarts of brokers"}:`,
         `  this code: ${describe(current)}; ${current.deaths} living instances taken for dead`,
-        `  ${NINTH_RELEASE.slice(0, 8)}: ${describe(released)}`,
+        `  ${LATEST}: ${describe(released)}`,
       ]),
       figures: { faults: count, results },
     };
@@ -125,12 +126,12 @@ async function cut(proxy: Proxy, hosts: NodeProcess[], how: (typeof CUTS)[number
 /** Starts a host of the build at each URL, and keeps them busy with all kinds of work. */
 async function startFleet(
   stack: AsyncDisposableStack,
-  build: Build,
+  build: (typeof BUILDS)[number],
   servers: string,
   urls: readonly string[],
   log: CampaignOptions["log"],
 ) {
-  const name = `living-${build.slice(0, 7)}`;
+  const name = `living-${build.replaceAll(".", "-")}`;
   const provider: Awaited<ReturnType<typeof startPaidCalls>> = stack.use(
     await startPaidCalls((call) => {
       if (provider.calls.find(({ id }) => id === call.id) !== call)
@@ -139,14 +140,27 @@ async function startFleet(
       setTimeout(() => call.finish(), CALL_MS).unref();
     }),
   );
+  const place = { broker: { url: servers }, name };
+  const old = build === "current" ? undefined : stack.use(await OldRelease.open(build, place));
+  const args = ["paid-host", provider.url, LEASE] as const;
   const hosts = urls.map((url) =>
-    stack.use(start({ broker: { url }, name }, build, "paid-host", provider.url, LEASE)),
+    old ? old.startAt(url, ...args) : stack.use(start({ broker: { url }, name }, ...args)),
   );
   await Promise.all(hosts.map((host) => host.waitForLine("ready", 60_000)));
-  const mesh = stack.use(await connect({ servers, mesh: name, http: false, log: quiet }));
+  const mesh = old
+    ? await old.join({ log: quiet })
+    : stack.use(await connect({ servers, mesh: name, http: false, log: quiet }));
   await untilShared(mesh, hosts.length);
 
-  const works = workOf(mesh, LEASE);
+  const works = workOf(
+    mesh,
+    LEASE,
+    old && {
+      assistant: old.assistant,
+      workflow: old.workflow,
+      contracts: old.module("paid-contracts"),
+    },
+  );
   const load = new AbortController();
   stack.defer(() => load.abort());
   let begun = 0;

@@ -8,7 +8,7 @@ import { useMeshes } from "../support/mesh.ts";
 import { startPaidCalls } from "../support/paid-calls.ts";
 import { KINDS, deathsLogged, untilShared, workOf } from "../support/paid-work.ts";
 import { startSecured } from "../support/secured.ts";
-import { start } from "../upgrade/processes.ts";
+import { start } from "../upgrade/support/processes.ts";
 import { paidWork } from "../upgrade/programs/paid-contracts.ts";
 
 /** Longer than any test waits, so that only the fast path can move work. */
@@ -39,7 +39,7 @@ async function startScene(mesh: Mesh, name = meshes.name) {
     callsAt,
     async host({ url = meshes.broker.url, ...more }: HostOptions = {}) {
       const args = [provider.url, LEASE, more.machine ?? "", more.creds ?? ""];
-      const host = start({ broker: { url }, name }, "current", "paid-host", ...args);
+      const host = start({ broker: { url }, name }, "paid-host", ...args);
       await kept(host).waitForLine("ready", 60_000);
       return host;
     },

@@ -1,7 +1,6 @@
-// Loaded into each process of a run of tests. One that runs the sources, or the build of a release,
-// gets the files that join.ts has joined from there.
-const isReleased = process.argv[1]?.includes("/.cache/released/");
-if (isReleased || process.execArgv.some((option) => option.endsWith("plexus-source"))) {
+// Loaded into each process of a run of tests. One that runs the sources gets the files that
+// join.ts has joined from there.
+if (process.execArgv.some((option) => option.endsWith("plexus-source"))) {
   const { existsSync, readFileSync } = process.getBuiltinModule("node:fs");
   const { registerHooks } = process.getBuiltinModule("node:module");
   const { pathToFileURL } = process.getBuiltinModule("node:url");

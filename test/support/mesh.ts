@@ -13,6 +13,8 @@ export interface TestMeshes {
   readonly broker: Broker;
   /** Name of the mesh of the running test. */
   readonly name: string;
+  /** Makes a mesh that exists already that of the running test. */
+  rename(name: string): void;
   /** Connects to the test's mesh. */
   join(options?: ConnectOptions): Promise<Mesh>;
   /** A plain NATS client, for what a stranger might send. */
@@ -48,6 +50,9 @@ export function useMeshes(options: BrokerOptions = {}): TestMeshes {
     },
     get name() {
       return name;
+    },
+    rename(existing) {
+      name = existing;
     },
     async join(own) {
       const mesh = await connect({

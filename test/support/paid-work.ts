@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { conversation } from "@plexus/assistant";
+import * as assistant from "@plexus/assistant";
 import type { Mesh } from "@plexus/mesh";
 import type { NodeProcess } from "@plexus/testing";
-import { remoteGraph } from "@plexus/workflow";
-import { paidWork } from "../upgrade/programs/paid-contracts.ts";
+import * as workflow from "@plexus/workflow";
+import * as contracts from "../upgrade/programs/paid-contracts.ts";
 
 export const KINDS = ["conversation", "run", "command", "task"] as const;
 export type Kind = (typeof KINDS)[number];
@@ -24,11 +24,15 @@ export async function untilShared(mesh: Mesh, hosts: number): Promise<void> {
 }
 
 /** Starts one piece of work on the hosts of `upgrade/programs/paid-host.ts`, and resolves at its end. */
-export function workOf(mesh: Mesh, patience: Parameters<typeof paidWork>[0]) {
-  const { Desk, Till, graph } = paidWork(patience);
+export function workOf(
+  mesh: Mesh,
+  patience: Parameters<typeof contracts.paidWork>[0],
+  code = { assistant, workflow, contracts },
+) {
+  const { Desk, Till, graph } = code.contracts.paidWork(patience);
   const works: Record<Kind, (id: string) => Promise<unknown>> = {
-    conversation: (id) => conversation(mesh, "support", id).send(id).result,
-    run: (id) => remoteGraph(mesh, graph).invoke({ id }, { thread: id }),
+    conversation: (id) => code.assistant.conversation(mesh, "support", id).send(id).result,
+    run: (id) => code.workflow.remoteGraph(mesh, graph).invoke({ id }, { thread: id }),
     command: (id) => mesh.get(Till, id).pay(id, { timeout: "60s" }),
     task: async (id) => (await mesh.submit(Desk, "pay", id)).result(),
   };

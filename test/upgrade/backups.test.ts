@@ -1,121 +1,93 @@
-import { mkdtempDisposableSync, readFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { AckPolicy, jetstreamManager } from "@nats-io/jetstream";
 import { connect as connectNats } from "@nats-io/transport-node";
-import { agent, sleep, state, topic } from "@plexus/core";
-import { connect, type Mesh } from "@plexus/mesh";
+import * as today from "@plexus/core";
+import { connect } from "@plexus/mesh";
 import { restoreMesh } from "@plexus/mesh/backup";
-import { spawnNode, startBroker, startCluster, type Cluster } from "@plexus/testing";
+import { startBroker, startCluster, type Cluster } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { cursorName } from "../../packages/mesh/src/transport/stores/cursor-store.ts";
 import { silent, upTo } from "../support/mesh.ts";
-import { storedValues } from "../support/stored-events.ts";
-import {
-  FIFTH_RELEASE,
-  FOURTH_RELEASE,
-  NINTH_RELEASE,
-  THIRD_RELEASE,
-  hasRelease,
-  releasedBuild,
-  type Release,
-} from "./released-build.ts";
+import { fixture, readFiles, temporaryFolder, writeFiles, type Files } from "./support/fixtures.ts";
+import { OldRelease, oldPlexus } from "./support/old-release.ts";
+import { since, type Release } from "./support/releases.ts";
 
-const Latest = state("latest", { schema: z.number() });
-const News = topic("news", { schema: z.number(), durable: true });
-const Desk = agent("desk", {
-  capabilities: { echo: { input: z.number(), output: z.number(), durable: true } },
-});
 const PATIENT = { timeout: 60_000 };
 
-const joinAt = (servers: string) => connect({ servers, http: false, log: silent });
+/** The backups are restored as they were written, so nothing in them may have an age. */
+const contractsOf = ({ agent, state, topic }: typeof today) => ({
+  Latest: state("latest", { schema: z.number() }),
+  News: topic("news", { schema: z.number(), durable: { keep: "36500d" } }),
+  Desk: agent("desk", {
+    capabilities: { echo: { input: z.number(), output: z.number(), durable: true } },
+  }),
+});
 
-/** Adds a task and an event, and then stores their number. */
-async function work(mesh: Mesh, ids: string[]): Promise<void> {
-  const n = ids.length;
-  ids.push((await mesh.submit(Desk, "echo", n)).id);
-  await mesh.publish(News, n);
-  await mesh.state(Latest).set("n", n);
+const formatOf = (files: Files) => (JSON.parse(files["backup.json"]!) as { format: number }).format;
+
+async function backUp(release: Release, servers: string): Promise<Files> {
+  const folder = temporaryFolder();
+  await oldPlexus(release, "backup", folder, "--server", servers, "--mesh", "plexus");
+  return readFiles(folder);
 }
 
-/** Runs a release's `plexus backup`, and resolves with the format that it has written. */
-async function backUp(release: Release, folder: string, servers: string): Promise<number> {
-  const main = join(releasedBuild(release), "packages", "cli", "dist", "main.js");
-  const args = ["backup", folder, "--server", servers, "--mesh", "plexus"];
-  await using backup = spawnNode(main, { args, execArgv: [] });
-  if ((await backup.exited).code !== 0) throw new Error(backup.stderr());
-  const manifest = readFileSync(join(folder, "backup.json"), "utf8");
-  return (JSON.parse(manifest) as { format: number }).format;
+/** Fills a mesh, and lets the release back it up in a way that leads to this format. */
+async function writeBackup(release: Release, format: number) {
+  await using broker = await (format === 3 ? startCluster() : startBroker());
+  if ("ready" in broker) await broker.ready();
+  await using old = await OldRelease.open(release, { broker, name: "plexus" });
+  const [mesh, ids] = [await old.join(), [] as string[]];
+  const { Desk, Latest, News } = contractsOf(old.core);
+  await (await mesh.subscribe(News, () => undefined, { name: "reader" })).unsubscribe();
+  async function work(): Promise<void> {
+    const n = ids.length;
+    ids.push((await mesh.submit(Desk, "echo", n)).id);
+    await mesh.publish(News, n);
+    await mesh.state(Latest).set("n", n);
+  }
+  for (const _ of upTo(3)) await work();
+  if ("ready" in broker) {
+    await mesh.close();
+    return { ids, files: await backUp(release, await killBrokerWithCursor(broker)) };
+  }
+  // A backup has format 2 only if an event arrives between its instant and the topic's snapshot.
+  const isBusy = format === 2 || release === "0.4.0";
+  for (;;) {
+    const backup = backUp(release, broker.url);
+    while (!(await Promise.race([backup, today.sleep(20)]))) if (isBusy) await work();
+    const files = await backup;
+    if (formatOf(files) === format) return { ids, files };
+  }
 }
 
-/** Expects each task up to the restored number, and events without a gap. */
-async function expectWork(restored: Mesh, ids: readonly string[]): Promise<void> {
-  await restored.host(Desk, { echo: (n) => n });
-  const numbers = upTo((await restored.state(Latest).get("n"))!.value + 1);
-  expect(await Promise.all(numbers.map((n) => restored.tasks.get(ids[n]!).result()))).toEqual(
-    numbers,
-  );
-  // Format 1 has each stream as of another time, so the topic may end earlier than the state.
-  const events = await storedValues(restored, News);
-  expect(events).toEqual(upTo(Math.max(1, events.length)));
-}
+const FORMATS: Partial<Record<Release, number>> = { "0.5.0": 2, "0.9.0": 3 };
 
-test.skipIf(!hasRelease).each([
-  [1, "0.3.0", THIRD_RELEASE],
-  [1, "0.4.0", FOURTH_RELEASE],
-  [2, "0.5.0", FIFTH_RELEASE],
-] as const)(
-  "a backup of format %i, which %s has made of a working mesh, is restored",
-  async (format, _, release) => {
-    using folder = mkdtempDisposableSync(join(tmpdir(), "plexus-released-"));
-    await using source = await startBroker();
-    await using mesh = await joinAt(source.url);
-    const ids: string[] = [];
-    await work(mesh, ids);
-    // A backup has format 2 only if an event arrives between its instant and the topic's snapshot.
-    let path = "";
-    const backUpAtWork = async (): Promise<number> => {
-      path = join(folder.path, String(ids.length));
-      const backup = backUp(release, path, source.url);
-      while (!(await Promise.race([backup, sleep(5)]))) await work(mesh, ids);
-      return backup;
-    };
-    await expect.poll(backUpAtWork, PATIENT).toBe(format);
-
+// Earlier releases had no backups.
+test.for(since("0.3.0").map((release) => [release, FORMATS[release] ?? 1] as const))(
+  "a backup of %s, in format %i, is restored and migrated",
+  async ([release, format]) => {
+    const { ids, files } = await fixture(release, "backup", () => writeBackup(release, format));
+    expect(formatOf(files)).toBe(format);
     await using broker = await startBroker();
-    await restoreMesh(path, { servers: [broker.url], timeoutMs: 30_000 });
-    await using restored = await joinAt(broker.url);
-    await expectWork(restored, ids);
-  },
-  120_000,
-);
+    await restoreMesh(writeFiles(files), { servers: [broker.url], timeoutMs: 30_000 });
+    await using mesh = await connect({ servers: broker.url, http: false, log: silent });
+    await using nats = await connectNats({ servers: broker.url });
+    const { config } = await (await jetstreamManager(nats)).streams.info("KV_plexus-leases");
+    expect(config.metadata).toMatchObject({ "plexus.version": "2" });
 
-test.skipIf(!hasRelease)(
-  "a backup of format 3, which 0.9.0 has made while a broker was down, is restored",
-  async () => {
-    using folder = mkdtempDisposableSync(join(tmpdir(), "plexus-released-"));
-    await using cluster = await startCluster();
-    await cluster.ready();
-    const ids: string[] = [];
-    {
-      await using mesh = await joinAt(cluster.url);
-      const reader = await mesh.subscribe(News, () => undefined, { name: "reader" });
-      await reader[Symbol.asyncDispose]();
-      for (const _ of upTo(3)) await work(mesh, ids);
-    }
-    const survivors = await killBrokerWithCursor(cluster);
-    expect(await backUp(NINTH_RELEASE, folder.path, survivors)).toBe(3);
-
-    await using broker = await startBroker();
-    await restoreMesh(folder.path, { servers: [broker.url], timeoutMs: 30_000 });
-    await using restored = await joinAt(broker.url);
-    await expectWork(restored, ids);
+    const { Desk, Latest, News } = contractsOf(today);
+    await mesh.host(Desk, { echo: (n) => n });
+    const numbers = upTo((await mesh.state(Latest).get("n"))!.value + 1);
+    expect(await Promise.all(numbers.map((n) => mesh.tasks.get(ids[n]!).result()))).toEqual(
+      numbers,
+    );
+    // Format 1 has each stream as of another time, so the topic may end earlier than the state.
+    const { events } = (await mesh.topics.list())[0]!;
+    expect(events).toBeGreaterThanOrEqual(3);
     const unread: number[] = [];
-    await restored.subscribe(News, (n) => void unread.push(n), { name: "reader" });
-    await expect.poll(() => unread, PATIENT).toEqual([0, 1, 2]);
+    await mesh.subscribe(News, (n) => void unread.push(n), { name: "reader" });
+    await expect.poll(() => unread, PATIENT).toEqual(upTo(events));
   },
-  180_000,
 );
 
 /** A cursor that does not answer makes a backup list the topic's subscriptions in its manifest. */

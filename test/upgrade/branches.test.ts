@@ -1,7 +1,7 @@
 import { conversation, listConversations } from "@plexus/assistant";
 import { expect, it } from "vitest";
 import { until, useAssistants } from "../support/assistants.ts";
-import { start, type Build } from "./processes.ts";
+import { startHost } from "./support/processes.ts";
 
 const rig = useAssistants();
 const prompt = () => rig.provider.calls.at(-1)!.messages.map(({ text }) => text);
@@ -11,18 +11,15 @@ const turns = (count: number) =>
     { role: "assistant", content: `a${at}` },
   ]).flat();
 
-async function host(build: Build, program: string, ...args: string[]) {
-  const process = start(rig.meshes, build, program, rig.provider.url, ...args);
-  await process.waitForLine("ready", 60_000);
-  return process;
-}
+const host = (program: string, ...args: string[]) =>
+  startHost(rig.meshes, program, rig.provider.url, ...args);
 
 it("an import, a fork and an edit are whole and count once when their hosts are killed", async () => {
   const mesh = await rig.meshes.join();
   const chatOf = (id: string) => conversation(mesh, "support", id);
   const messages = turns(2_000);
   await using hosts = new AsyncDisposableStack();
-  const next = async () => hosts.use(await host("current", "context-host", "finish"));
+  const next = async () => hosts.use(await host("context-host", "finish"));
   let owner = await next();
   for (const [id, fill] of [
     ["c", () => chatOf("c").import(messages)],

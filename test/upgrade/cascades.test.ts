@@ -1,9 +1,9 @@
 import { topic } from "@plexus/core";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
 import { z } from "zod";
 import { upTo, useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
-import { start, type Build } from "./processes.ts";
+import { startHost } from "./support/processes.ts";
 
 const meshes = useMeshes();
 const schema = z.object({ seat: z.number(), text: z.string() });
@@ -13,15 +13,12 @@ const Spoken = topic("spoken", {
   schema: z.object({ text: z.string(), at: z.number(), pid: z.number() }),
 });
 const LONG = { timeout: 120_000 };
-const THREE: Build[] = ["current", "current", "current"];
 const motion = { seat: 0, text: "motion" };
 
-/** Starts hosts. The one that handles the first event is killed after `killAt` handlers. */
-async function debate(builds: Build[], killAt: number, ...args: string[]) {
+/** Starts three hosts. The one that handles the first event is killed after `killAt` handlers. */
+async function debate(killAt: number, ...args: string[]) {
   const mesh = await meshes.join();
-  const hosts = builds.map((build) => start(meshes, build, "debaters", ...args));
-  for (const host of hosts) onTestFinished(async () => host[Symbol.asyncDispose]());
-  await Promise.all(hosts.map((host) => host.waitForLine("ready", 60_000)));
+  await Promise.all(upTo(3).map(() => startHost(meshes, "debaters", ...args)));
   const [turns, asides] = [[] as { text: string; at: number; pid: number }[], new Set<string>()];
   await mesh.subscribe(Spoken, (turn) => {
     if (turn.text.startsWith("aside")) asides.add(turn.text);
@@ -38,7 +35,7 @@ async function debate(builds: Build[], killAt: number, ...args: string[]) {
 }
 
 test("three hosts continue a cascade through a kill, and a stop ends only it", LONG, async () => {
-  const { mesh, turns, asides, ended } = await debate(THREE, 40);
+  const { mesh, turns, asides, ended } = await debate(40);
   await mesh.publish(Claims, motion, { id: "motion" });
   await expect.poll(() => turns.length, LONG).toBeGreaterThan(150);
   const others = upTo(sized(100, 1_000));
@@ -55,7 +52,7 @@ test(
   "a listener's budget ends a cascade after a kill of the host that began it",
   LONG,
   async () => {
-    const { mesh, turns, ended } = await debate(THREE, 40, "100");
+    const { mesh, turns, ended } = await debate(40, "100");
     await mesh.publish(Claims, motion);
     await ended();
     const handled = new Set(turns.map(({ text }) => text)).size;

@@ -3,7 +3,7 @@ import { tool } from "@plexus/llm";
 import { expect, it } from "vitest";
 import { z } from "zod";
 import { until, useAssistants } from "../support/assistants.ts";
-import { start } from "./processes.ts";
+import { startHost } from "./support/processes.ts";
 
 const rig = useAssistants();
 const calling = (name: string, input: unknown) =>
@@ -12,11 +12,8 @@ const ask = calling("ask_support", { message: "Read it." });
 const showing = (text: string) => (event: ConversationEvent) =>
   event.type === "progress" && JSON.stringify(event.value).includes(text);
 
-async function host(program: string) {
-  const process = start(rig.meshes, "current", program, rig.provider.url);
-  await process.waitForLine("ready", 60_000);
-  return process;
-}
+const host = (program: string, ...args: string[]) =>
+  startHost(rig.meshes, program, rig.provider.url, ...args);
 
 it("a colleague's progress goes on after the caller's host is killed, and its tool runs once", async () => {
   const [killed, finish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];

@@ -1,17 +1,14 @@
 import { conversation } from "@plexus/assistant";
 import { expect, it } from "vitest";
 import { until, useAssistants } from "../support/assistants.ts";
-import { start } from "./processes.ts";
+import { startHost } from "./support/processes.ts";
 
 const rig = useAssistants();
 const context = { plan: "pro" };
 const report = { kind: "reply", toolCalls: [{ id: "call-1", name: "report", input: {} }] } as const;
 
-async function host(program: string, ...args: string[]) {
-  const process = start(rig.meshes, "current", program, rig.provider.url, ...args);
-  await process.waitForLine("ready", 60_000);
-  return process;
-}
+const host = (program: string, ...args: string[]) =>
+  startHost(rig.meshes, program, rig.provider.url, ...args);
 
 it("a turn keeps its context, model and tools, and stores a data part once, when its host is killed in a tool", async () => {
   await using first = await host("context-host", "hang");

@@ -1,26 +1,24 @@
 import type { NodeProcess } from "@plexus/testing";
 import { remoteGraph } from "@plexus/workflow";
-import { describe, expect, onTestFinished, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { useMeshes } from "../support/mesh.ts";
-import { start } from "./processes.ts";
-import { FIFTH_RELEASE, hasRelease } from "./released-build.ts";
+import { openStore } from "./support/fixtures.ts";
+import { startHost } from "./support/processes.ts";
 
 const meshes = useMeshes();
 const KINDS = ["task", "listener", "node"];
 
 /** Kills a host of 0.5.0 in the middle of each kind of work, and lets today's build continue. */
 async function upgrade(before: string, after: string) {
-  const mesh = await meshes.join();
-  const old = start(meshes, FIFTH_RELEASE, "cashier", "old", before);
-  onTestFinished(async () => old[Symbol.asyncDispose]());
-  await old.waitForLine("ready", 60_000);
-  const run = remoteGraph(mesh, "billing").invoke({}, { thread: "t" });
-  run.catch(() => undefined); // the handler prints how it ends
-  for (const kind of KINDS) await old.waitForLine(`${kind} began bob`);
-  await old.kill("SIGKILL");
-  const current = start(meshes, "current", "cashier", "new", after);
-  onTestFinished(async () => current[Symbol.asyncDispose]());
-  return { mesh, old, current };
+  const interrupted = await openStore(meshes, "0.5.0", before.replace(" ", "-"), async (old) => {
+    const host = await old.host("cashier", "old", before);
+    const run = old.workflow.remoteGraph(await old.join(), "billing").invoke({}, { thread: "t" });
+    run.catch(() => undefined); // the handler prints how it ends
+    return Promise.all(KINDS.map((kind) => host.waitForLine(`${kind} began bob`)));
+  });
+  const current = await startHost(meshes, "cashier", "new", after);
+  const beganBob = (kind: string) => interrupted[KINDS.indexOf(kind)];
+  return { mesh: await meshes.join(), beganBob, current };
 }
 
 /** The lines of one kind of work, up to the one that says how it has ended. */
@@ -33,17 +31,17 @@ async function linesOf(host: NodeProcess, kind: string): Promise<string[]> {
   return lines;
 }
 
-describe.skipIf(!hasRelease)("work that 0.5.0 has left open in the string form", () => {
+describe("work that 0.5.0 has left open in the string form", () => {
   test.for([
     ["repeated", "repeated"],
     ["repeated", "keys"],
     ["inputs", "inputs"],
     ["inputs", "keys"],
   ] as const)("keeps its results and idempotency keys from %s to %s", async ([before, after]) => {
-    const { old, current } = await upgrade(before, after);
+    const { beganBob, current } = await upgrade(before, after);
     for (const kind of KINDS) {
       expect(await linesOf(current, kind)).toEqual([
-        await old.waitForLine(`${kind} began bob`),
+        beganBob(kind),
         expect.stringContaining("began cy"),
         `${kind} ended ask by old, ada by old, abe by old, bob by new, cy by new`,
       ]);
@@ -58,7 +56,7 @@ describe.skipIf(!hasRelease)("work that 0.5.0 has left open in the string form",
     "is a dead letter from %s to %s, and a retry with %s repeats no record",
     { timeout: 90_000 },
     async ([before, after, mend, doubtful]) => {
-      const { mesh, old, current } = await upgrade(before, after);
+      const { mesh, beganBob, current } = await upgrade(before, after);
       // Nothing says that the interrupted step was bob's, so he is a new effect under his key.
       const begun = after === "key for bob" ? ["bob"] : [];
       for (const kind of KINDS) {
@@ -72,13 +70,12 @@ describe.skipIf(!hasRelease)("work that 0.5.0 has left open in the string form",
       await expect.poll(letters).toMatchObject([letter, letter]);
       await current.kill("SIGTERM");
 
-      await using mended = start(meshes, "current", "cashier", "new", mend);
-      await mended.waitForLine("ready", 60_000);
+      const mended = await startHost(meshes, "cashier", "new", mend);
       for (const { id } of await letters()) await mesh.tasks.deadLetters.retry(id);
       await remoteGraph(mesh, "billing").invoke(null, { thread: "t" });
       for (const kind of KINDS) {
         expect(await linesOf(mended, kind)).toEqual([
-          ...(begun.length > 0 ? [] : [await old.waitForLine(`${kind} began bob`)]),
+          ...(begun.length > 0 ? [] : [beganBob(kind)]),
           expect.stringContaining("began cy"),
           `${kind} ended ask by old, ada by old, abe by old, bob by new, cy by new`,
         ]);

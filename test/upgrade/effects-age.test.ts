@@ -3,8 +3,9 @@ import { agent } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
-import { outcome, start } from "./processes.ts";
-import { NINTH_RELEASE, RELEASES, hasRelease } from "./released-build.ts";
+import { openStore } from "./support/fixtures.ts";
+import { outcome } from "./support/processes.ts";
+import { RELEASES } from "./support/releases.ts";
 
 const meshes = useMeshes();
 const Shop = agent("shop", {
@@ -12,16 +13,14 @@ const Shop = agent("shop", {
 });
 
 // Only the first three releases gave effects an age.
-test.skipIf(!hasRelease).each(RELEASES.slice(0, 3))(
+test.each(RELEASES.slice(0, 3))(
   "a dead letter of %s keeps its effects beyond its result",
   async (release) => {
-    const fail = async () => {
-      await using old = start(meshes, release, "shop", "1h");
-      return await outcome(old, "failed");
-    };
+    const id = await openStore(meshes, release, "dead-letter", (old) =>
+      outcome(old.start("shop", "1h"), "failed"),
+    );
     const { streams } = await jetstreamManager(await meshes.nats());
     const info = (kind: string) => streams.info(`${meshes.name}-${kind}`);
-    const id = await fail();
     expect((await info("effects")).config.max_age).toBe(3_600e9);
 
     const mesh = await meshes.join();
@@ -42,19 +41,13 @@ test.skipIf(!hasRelease).each(RELEASES.slice(0, 3))(
   120_000,
 );
 
-test.skipIf(!hasRelease)(
-  "the dead letters of 0.9.0 lose their age",
-  async () => {
-    const fail = async () => {
-      await using old = start(meshes, NINTH_RELEASE, "shop", "1d");
-      await outcome(old, "failed");
-    };
-    const { streams } = await jetstreamManager(await meshes.nats());
-    const dead = () => streams.info(`${meshes.name}-dead`);
-    await fail();
-    expect((await dead()).config.max_age).toBe(14 * 86_400e9);
-    await (await (await meshes.join()).host(Shop, { order: () => "" })).drain();
-    expect(await dead()).toMatchObject({ config: { max_age: 0 }, state: { messages: 1 } });
-  },
-  120_000,
-);
+test("the dead letters of 0.9.0 lose their age", async () => {
+  await openStore(meshes, "0.9.0", "dead-letter", (old) =>
+    outcome(old.start("shop", "1d"), "failed"),
+  );
+  const { streams } = await jetstreamManager(await meshes.nats());
+  const dead = () => streams.info(`${meshes.name}-dead`);
+  expect((await dead()).config.max_age).toBe(14 * 86_400e9);
+  await (await (await meshes.join()).host(Shop, { order: () => "" })).drain();
+  expect(await dead()).toMatchObject({ config: { max_age: 0 }, state: { messages: 1 } });
+}, 120_000);

@@ -1,43 +1,52 @@
-import { role } from "@plexus/core";
+import { connect } from "@plexus/mesh";
 import { expect, test } from "vitest";
 import { startService } from "../features/forward/service.ts";
 import { silent } from "../support/mesh.ts";
-import { startSecured } from "../support/secured.ts";
-import { start, type Build } from "./processes.ts";
-import { Desk, Vault } from "./programs/forwarder-contracts.ts";
-import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
+import * as contracts from "./programs/forwarder-contracts.ts";
+import { openSecuredStore } from "./support/fixtures.ts";
+import type { OldRelease } from "./support/old-release.ts";
+import { startHost } from "./support/processes.ts";
 
-test.skipIf(!hasRelease)(
-  "a forwarded call of a confidential agent is not repeated when its task changes releases",
-  { timeout: 120_000 },
-  async () => {
-    const roles = [
-      role("vault", { hosts: [Vault] }),
-      role("desk", { hosts: [Desk], calls: [Vault] }),
-    ];
-    await using secured = await startSecured(roles, { log: silent });
-    const admin = await secured.join("ops", "admin");
-    const opened: string[] = [];
-    await admin.host(Vault, { open: (text) => `${text} ${opened.push(text)}` });
-    let isMended = false;
-    const { url } = await startService(async ({ host, input }) => {
-      const answer = await host("/calls", { agent: "vault", capability: "open", input });
-      if (!isMended) throw new Error("bug");
-      return answer;
-    });
-    const creds = await secured.issue("desk", "desk");
-    async function startHost(build: Build) {
-      const place = { broker: secured, name: secured.mesh };
-      const host = start(place, build, "forwarder", creds, `${url}/${build}`);
-      await host.waitForLine("ready", 60_000);
-      return host;
-    }
-    await using older = await startHost(NINTH_RELEASE);
-    const task = await admin.submit(Desk, "work", "safe");
-    await expect(task.result()).rejects.toThrow("bug");
-    isMended = true;
-    await older[Symbol.asyncDispose]();
-    await using _ = await startHost("current");
-    expect(await (await admin.tasks.deadLetters.retry(task.id)).result()).toBe("safe 1");
+const contractsOf = (old: OldRelease) => old.module<typeof contracts>("forwarder-contracts");
+
+/** A service that calls the vault, and then fails unless it is mended. */
+async function service(isMended: boolean): Promise<string> {
+  const { url } = await startService(async ({ host, input }) => {
+    const answer = await host("/calls", { agent: "vault", capability: "open", input });
+    if (!isMended) throw new Error("bug");
+    return answer;
+  });
+  return url;
+}
+
+test.for(["0.9.0", "0.10.0"] as const)(
+  "a call of a confidential agent that %s has forwarded is not repeated",
+  async (release) => {
+    const place = await openSecuredStore(
+      release,
+      "forwarded-call",
+      (old) => {
+        const { Desk, Vault } = contractsOf(old);
+        return [
+          old.core.role("vault", { hosts: [Vault] }),
+          old.core.role("desk", { hosts: [Desk], calls: [Vault] }),
+        ];
+      },
+      async (old, { creds }) => {
+        const { Desk, Vault } = contractsOf(old);
+        const admin = await old.join({ creds: creds("admin") });
+        await admin.host(Vault, { open: (text) => `${text} by old` });
+        await old.host("forwarder", creds("desk"), await service(false));
+        const task = await admin.submit(Desk, "work", "safe");
+        await expect(task.result()).rejects.toThrow("bug");
+        await admin.close();
+        return task.id;
+      },
+    );
+    const options = { servers: place.broker.url, http: false, log: silent } as const;
+    await using admin = await connect({ ...options, creds: place.creds("admin") });
+    await admin.host(contracts.Vault, { open: (text) => `${text} by new` });
+    await startHost(place, "forwarder", place.creds("desk"), await service(true));
+    expect(await (await admin.tasks.deadLetters.retry(place.notes)).result()).toBe("safe by old");
   },
 );

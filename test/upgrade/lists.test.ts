@@ -1,26 +1,28 @@
-import { assistant, conversation, listAllConversations } from "@plexus/assistant";
+import { assistant, listAllConversations } from "@plexus/assistant";
 import type { Mesh } from "@plexus/mesh";
 import { expect, it } from "vitest";
 import { useAssistants } from "../support/assistants.ts";
 import { copyConversation, untilIndexed } from "../support/copied-conversations.ts";
 import { upTo } from "../support/mesh.ts";
-import { start } from "./processes.ts";
-import { FOURTH_RELEASE, THIRD_RELEASE, hasRelease } from "./released-build.ts";
+import { openStore } from "./support/fixtures.ts";
 
 const rig = useAssistants();
 
-it.runIf(hasRelease).each([THIRD_RELEASE, FOURTH_RELEASE] as const)(
+it.each(["0.3.0", "0.4.0"] as const)(
   "lists and the inbox have what a host of %s has written, before and after it is indexed",
   async (release) => {
-    const [mesh, nats] = [await rig.meshes.join(), await rig.meshes.nats()];
-    await using old = start(rig.meshes, release, "tools-host", rig.provider.url);
-    await old.waitForLine("ready", 60_000);
-    await conversation(mesh, "support", "plain").send("Hi").result;
-    rig.provider.next({
-      kind: "reply",
-      toolCalls: [{ name: "guarded", input: { text: "a", times: 1 } }],
+    await openStore(rig.meshes, release, "conversations", async (old) => {
+      const host = await old.host("tools-host", rig.provider.url);
+      const [mesh, { conversation }] = [await old.join(), old.assistant];
+      await conversation(mesh, "support", "plain").send("Hi").result;
+      rig.provider.next({
+        kind: "reply",
+        toolCalls: [{ name: "guarded", input: { text: "a", times: 1 } }],
+      });
+      await conversation(mesh, "support", "asks", { tenant: "acme" }).send("Hi").result;
+      await host.kill("SIGTERM");
     });
-    await conversation(mesh, "support", "asks", { tenant: "acme" }).send("Hi").result;
+    const [mesh, nats] = [await rig.meshes.join(), await rig.meshes.nats()];
     const ids = async (options: object) =>
       (await listAllConversations(mesh, "support", options)).conversations.map(({ id }) => id);
     async function expectListed(completed: number, inbox: Mesh) {
@@ -30,8 +32,6 @@ it.runIf(hasRelease).each([THIRD_RELEASE, FOURTH_RELEASE] as const)(
       expect((await inbox.questions.list()).questions).toHaveLength(1);
     }
     await expectListed(2, mesh);
-    await old.kill("SIGTERM");
-    await old.exited;
     const sequence = await copyConversation(
       mesh,
       nats,

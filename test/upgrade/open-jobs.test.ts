@@ -11,16 +11,10 @@ import {
   untilJobs,
   wakings,
 } from "../support/jobs.ts";
-import { start, type Build } from "./processes.ts";
-import { FOURTH_RELEASE, FIFTH_RELEASE, NINTH_RELEASE, hasRelease } from "./released-build.ts";
+import { openStore } from "./support/fixtures.ts";
+import { startHost } from "./support/processes.ts";
 
 const rig = useAssistants();
-
-async function host(build: Build, mode: "hang" | "finish") {
-  const process = start(rig.meshes, build, "jobs-host", rig.provider.url, mode);
-  await process.waitForLine("ready", 60_000);
-  return process;
-}
 
 /** The call of each conversation, the states in which the first host leaves its jobs, and the result. */
 const OPEN = [
@@ -30,30 +24,32 @@ const OPEN = [
   { call: ask("miner", [["blast"]]), left: ["waiting"], result: "rubble" },
 ] as const;
 
-it.runIf(hasRelease).each<[string, Build, Build[]]>([
-  ["0.4.0 continue on today's host", FOURTH_RELEASE, ["current"]],
-  ["0.5.0 continue on today's host", FIFTH_RELEASE, ["current"]],
-  ["0.9.0 continue on today's host", NINTH_RELEASE, ["current"]],
-])(
-  "the open jobs and reminders of %s",
-  async (_, earlier, later) => {
+it.each(["0.4.0", "0.5.0", "0.9.0", "0.10.0"] as const)(
+  "the open jobs and reminders of %s continue",
+  async (release) => {
     rig.provider.always(obedient);
+    await openStore(rig.meshes, release, "jobs", async (old) => {
+      await old.host("jobs-host", rig.provider.url, "hang");
+      const mesh = await old.join();
+      const chatOf = (id: string) => old.assistant.conversation(mesh, "support", id);
+      await Promise.all(
+        OPEN.map(async ({ call, left }, at) => {
+          const chat = chatOf(`c${at}`);
+          await chat.send(orders([call])).result;
+          await untilJobs(chat, ...left);
+          await chat.send("Any nwes?", { id: "typo" }).result;
+        }),
+      );
+      await chatOf("reminded").send(orders([["set_reminder", { note: "Rest", delay: "3s" }]]))
+        .result;
+    });
     const mesh = await rig.meshes.join();
-    await using hosts = new AsyncDisposableStack();
-    const first = hosts.use(await host(earlier, "hang"));
-    const open = await Promise.all(
-      OPEN.map(async ({ call, left, result }, at) => {
-        const chat = conversation(mesh, "support", `c${at}`);
-        await chat.send(orders([call])).result;
-        await untilJobs(chat, ...left);
-        await chat.send("Any nwes?", { id: "typo" }).result;
-        return { chat, result };
-      }),
-    );
+    const open = OPEN.map(({ result }, at) => ({
+      chat: conversation(mesh, "support", `c${at}`),
+      result,
+    }));
     const reminded = conversation(mesh, "support", "reminded");
-    await reminded.send(orders([["set_reminder", { note: "Rest", delay: "3s" }]])).result;
-    await first.kill("SIGKILL");
-    await Promise.all(later.map(async (build) => hosts.use(await host(build, "finish"))));
+    await startHost(rig.meshes, "jobs-host", rig.provider.url, "finish");
 
     await Promise.all(
       [...open, { chat: reminded, result: "Rest" }].map(async ({ chat, result }) => {

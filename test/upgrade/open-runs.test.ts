@@ -1,15 +1,15 @@
+import type { Mesh } from "@plexus/mesh";
 import { seededRandom } from "@plexus/testing";
-import { Command, remoteGraph } from "@plexus/workflow";
-import { expect, onTestFinished, test } from "vitest";
-import { useMeshes } from "../support/mesh.ts";
-import { start, type Build } from "./processes.ts";
+import * as today from "@plexus/workflow";
+import { expect, test } from "vitest";
+import { fired, useMeshes } from "../support/mesh.ts";
 import { Bank, type Shape } from "./programs/open-runs.ts";
-import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
+import { openStore } from "./support/fixtures.ts";
+import { startHost } from "./support/processes.ts";
 
 const meshes = useMeshes();
 const patient = { timeout: 60_000, interval: 100 };
-const SEED = Number(process.env["PLEXUS_SIM_SEED"] ?? 1);
-const random = seededRandom(SEED);
+const random = seededRandom(1);
 const below = (count: number): number => Math.floor(random() * count);
 const items = ["ada", "bob", "cy", "dee", "eve"].slice(0, 3 + below(3));
 const numbers = items.map((_, at) => at + 1);
@@ -50,41 +50,45 @@ const OTHERS: Case[] = [
   { shape: "parallel questions", answers: 1 + below(items.length - 1), result: numbers },
 ];
 
-async function host(build: Build, role: "begins" | "continues") {
-  const process = start(meshes, build, "open-runs-host", role);
-  onTestFinished(async () => void (await process.kill("SIGKILL")));
-  await process.waitForLine("ready", 60_000);
-  return process;
+/** What the bank has executed, and how many answers each thread has got. */
+interface Books {
+  readonly calls: { thread: string; what: string; key: string }[];
+  readonly given: Record<string, number>;
 }
 
 /** Hosts the bank, and plays the people who answer. */
-async function desk(cases: readonly Case[]) {
-  const mesh = await meshes.join();
+async function desk(
+  mesh: Mesh,
+  { Command, remoteGraph }: typeof today,
+  bank: typeof Bank,
+  cases: readonly Case[],
+  { calls, given }: Books,
+) {
   const runs = remoteGraph(mesh, "open-runs");
-  const calls: { thread: string; what: string; key: string }[] = [];
-  const repeated = Promise.withResolvers<void>();
   const callsOf = (one: Case) => calls.filter(({ thread }) => thread === threadOf(one));
-  await mesh.host(Bank, {
-    async book(call) {
-      const one = cases.find((each) => threadOf(each) === call.thread)!;
-      const isFirst = !callsOf(one).some(({ what }) => what === call.what);
-      calls.push(call);
-      if (!isFirst) repeated.resolve(); // the first host is dead by now
-      if (one.hangs === call.what) await repeated.promise;
-      return call.what;
+  await mesh.host(
+    bank,
+    {
+      async book(call, { signal }) {
+        const one = cases.find((each) => threadOf(each) === call.thread)!;
+        const isFirst = !callsOf(one).some(({ what }) => what === call.what);
+        calls.push(call);
+        if (isFirst && one.hangs === call.what) await fired(signal);
+        return call.what;
+      },
     },
-  });
-  const given = new Map<Case, number>();
+    { drainTimeout: 1 },
+  );
   const stateOf = (one: Case) => runs.getState(threadOf(one));
 
   /** Gives the open question or event the next number, so that a lost or shifted answer shows. */
   async function answer(one: Case): Promise<void> {
     const thread = threadOf(one);
     const { interrupts, waits } = await stateOf(one);
-    const next = (given.get(one) ?? 0) + 1;
+    const next = (given[threadOf(one)] ?? 0) + 1;
     const question = interrupts[0]?.value;
     if (question === undefined && waits[0]?.event === undefined) return;
-    given.set(one, next);
+    given[thread] = next;
     // Parallel items may ask in any order, so each gets its own number.
     const item = items.findIndex((name) => question === `Charge ${name}?`);
     if (question === undefined) await runs.signal(thread, "paid", next);
@@ -93,7 +97,7 @@ async function desk(cases: readonly Case[]) {
 
   async function isLeftOpen(one: Case): Promise<boolean> {
     if (one.hangs) return callsOf(one).some(({ what }) => what === one.hangs);
-    if ((given.get(one) ?? 0) < (one.answers ?? 0)) return answer(one).then(() => false);
+    if ((given[threadOf(one)] ?? 0) < (one.answers ?? 0)) return answer(one).then(() => false);
     const { interrupts, waits, error } = await stateOf(one);
     expect(error).toBeUndefined();
     const isLong = waits.some(
@@ -118,7 +122,7 @@ async function desk(cases: readonly Case[]) {
       undefined,
       one.result,
     ]);
-    if (one.shape === "parallel questions") expect(given.get(one)).toBe(items.length + 1);
+    if (one.shape === "parallel questions") expect(given[threadOf(one)]).toBe(items.length + 1);
     for (const [what, made] of Map.groupBy(callsOf(one), (call) => call.what)) {
       const keys = made.map(({ key }) => key);
       expect(keys).toEqual(what === one.hangs ? [keys[0], keys[0]] : [keys[0]]);
@@ -129,38 +133,40 @@ async function desk(cases: readonly Case[]) {
   return { runs, open, finish, answer, stateOf, callsOf };
 }
 
-test.skipIf(!hasRelease)(
-  `open runs of 0.9.0 continue, also under new keys, or fail without undoing (seed ${SEED})`,
-  async () => {
-    const withKeys = TAKE_KEYS.map((one) => ({ ...one, addsKeys: true }));
-    const continued = [...TAKE_KEYS, ...withKeys, ...OTHERS];
-    const parallel: Case = { shape: "parallel name", result: items };
-    const asksTwice: Case = { shape: "one question in parallel", result: numbers };
-    const backsOff: Case = { shape: "back-off", result: null };
-    const all = [...continued, parallel, asksTwice, backsOff];
-    const { runs, open, finish, answer, stateOf, callsOf } = await desk(all);
-    const old = await host(NINTH_RELEASE, "begins");
+test("open runs of 0.9.0 continue, also under new keys, or fail without undoing", async () => {
+  const withKeys = TAKE_KEYS.map((one) => ({ ...one, addsKeys: true }));
+  const continued = [...TAKE_KEYS, ...withKeys, ...OTHERS];
+  const parallel: Case = { shape: "parallel name", result: items };
+  const asksTwice: Case = { shape: "one question in parallel", result: numbers };
+  const backsOff: Case = { shape: "back-off", result: null };
+  const all = [...continued, parallel, asksTwice, backsOff];
+  const books = await openStore(meshes, "0.9.0", "runs", async (old) => {
+    const kept: Books = { calls: [], given: {} };
+    const bank = old.module<{ Bank: typeof Bank }>("open-runs").Bank;
+    const { open } = await desk(await old.join(), old.workflow, bank, all, kept);
+    await old.host("open-runs-host", "begins");
     await Promise.all(all.map(open));
-    await old.kill("SIGKILL");
+    return kept;
+  });
 
-    await host("current", "continues");
-    await Promise.all(continued.map(finish));
-    const doubts = new Map([
-      [parallel, "charge"],
-      [asksTwice, "question"],
-      [backsOff, "sleep"],
-    ]);
-    for (const [one, effect] of doubts) {
-      const before = callsOf(one);
-      const doubt = { code: "DOUBTFUL_EFFECT", details: { effect } };
-      const step = () =>
-        answer(one)
-          .catch(() => undefined)
-          .then(() => stateOf(one));
-      await expect.poll(step, patient).toMatchObject({ status: "failed", error: doubt });
-      await expect(runs.invoke(null, { thread: threadOf(one) })).rejects.toMatchObject(doubt);
-      expect(callsOf(one)).toEqual(before); // no compensation has released anything
-    }
-  },
-  180_000,
-);
+  const mesh = await meshes.join();
+  const { runs, finish, answer, stateOf, callsOf } = await desk(mesh, today, Bank, all, books);
+  await startHost(meshes, "open-runs-host", "continues");
+  await Promise.all(continued.map(finish));
+  const doubts = new Map([
+    [parallel, "charge"],
+    [asksTwice, "question"],
+    [backsOff, "sleep"],
+  ]);
+  for (const [one, effect] of doubts) {
+    const before = callsOf(one);
+    const doubt = { code: "DOUBTFUL_EFFECT", details: { effect } };
+    const step = () =>
+      answer(one)
+        .catch(() => undefined)
+        .then(() => stateOf(one));
+    await expect.poll(step, patient).toMatchObject({ status: "failed", error: doubt });
+    await expect(runs.invoke(null, { thread: threadOf(one) })).rejects.toMatchObject(doubt);
+    expect(callsOf(one)).toEqual(before); // no compensation has released anything
+  }
+}, 180_000);

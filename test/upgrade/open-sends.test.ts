@@ -1,23 +1,24 @@
 import { join } from "node:path";
-import { seededRandom } from "@plexus/testing";
+import type { Mesh } from "@plexus/mesh";
+import { seededRandom, type NodeProcess } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { plexus } from "../support/cli.ts";
 import { upTo, useMeshes } from "../support/mesh.ts";
 import { storedValues } from "../support/stored-events.ts";
-import { start, type Build } from "./processes.ts";
-import { Basket, KINDS, Mailer, Notes, Orders, type Order } from "./programs/sender-contracts.ts";
-import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
+import type * as Contracts from "./programs/sender-contracts.ts";
+import { Basket, KINDS, Mailer, Notes, type Order } from "./programs/sender-contracts.ts";
+import { openStore } from "./support/fixtures.ts";
+import { startHost } from "./support/processes.ts";
 
 const meshes = useMeshes();
-const SEED = Number(process.env["PLEXUS_SIM_SEED"] ?? 1);
 const env = () => ({ PLEXUS_SERVERS: meshes.broker.url, PLEXUS_MESH: meshes.name });
 const PATIENT = { timeout: 60_000 };
 
 /** For each change and kind, an order whose first host stops after a send of that kind. */
-function drawOrders(changes: readonly Order["change"][]): Order[] {
-  const random = seededRandom(SEED);
+function drawOrders(): Order[] {
+  const random = seededRandom(1);
   const below = (count: number) => Math.floor(random() * count);
-  return changes.flatMap((change) =>
+  return (["none", "id", "value"] as const).flatMap((change) =>
     KINDS.map((last) => {
       const cut = 1 + below(7);
       const sends = upTo(8).map((at) => ({
@@ -44,36 +45,39 @@ async function predictedFailures(): Promise<string[]> {
   return findings.filter(({ verdict }) => verdict === "fails").map(({ why }) => why);
 }
 
-test
-  .skipIf(!hasRelease)
-  .for<[string, Build, Build, Order["change"][]]>([
-    ["0.9.0 to today", NINTH_RELEASE, "current", ["none", "id", "value"]],
-  ])(
-  "no send without an id is repeated when open events move from %s",
-  { timeout: 120_000 },
-  async ([, from, to, changes]) => {
+const sentBy = (host: NodeProcess, { key }: Order) =>
+  host.waitForLine(`sent ${key}`, PATIENT.timeout);
+
+const hostBasket = (mesh: Mesh, basket: typeof Basket) =>
+  mesh.host(basket, {
+    add: (text, context) => context.emit("added", text),
+    list: (_, { state }) => state,
+  });
+
+test.for(["0.9.0", "0.10.0"] as const)(
+  "no send without an id is repeated for the open events of %s",
+  async (release) => {
+    const orders = await openStore(meshes, release, "sends", async (old) => {
+      const [mesh, drawn] = [await old.join(), drawOrders()];
+      const contracts = old.module<typeof Contracts>("sender-contracts");
+      const basket = await hostBasket(mesh, contracts.Basket);
+      const first = await old.host("sender", "first");
+      for (const order of drawn) await mesh.publish(contracts.Orders, order);
+      await Promise.all(drawn.map((order) => sentBy(first, order)));
+      await basket.drain();
+      return drawn;
+    });
     const mesh = await meshes.join();
     const mails: string[] = [];
     await mesh.host(Mailer, { mail: (text) => void mails.push(text) });
-    await mesh.host(Basket, {
-      add: (text, context) => context.emit("added", text),
-      list: (_, { state }) => state,
-    });
-    const orders = drawOrders(changes);
-    await using first = start(meshes, from, "sender", "first");
-    await first.waitForLine("ready", PATIENT.timeout);
-    for (const order of orders) await mesh.publish(Orders, order);
-    const sentBy = (host: typeof first, { key }: Order) =>
-      host.waitForLine(`sent ${key}`, PATIENT.timeout);
-    await Promise.all(orders.map((order) => sentBy(first, order)));
-    process.kill(first.pid, "SIGKILL");
+    await hostBasket(mesh, Basket);
 
     const changed = orders.filter(({ change }) => change === "value");
     const refused = expect.stringContaining("has no id, and its content differs") as unknown;
     // A replay stops at the read with which one of the changed orders begins.
     expect(await predictedFailures()).toEqual(changed.slice(1).map(() => refused));
 
-    await using next = start(meshes, to, "sender", "next");
+    const next = await startHost(meshes, "sender", "next");
     await Promise.all(
       orders.filter((one) => !changed.includes(one)).map((one) => sentBy(next, one)),
     );
@@ -90,7 +94,7 @@ test
     await expect.poll(received).toEqual(orders.flatMap(expectedOf).toSorted());
 
     const retry = ["dlq", "retry", "--all", "--run", "changed-sends", "--yes"];
-    if (changed.length > 0) await plexus(retry, { env: env() });
+    await plexus(retry, { env: env() });
     await Promise.all(changed.map((order) => sentBy(next, order)));
     const all = [
       ...orders.flatMap((order) => expectedOf({ ...order, change: "none" })),

@@ -1,35 +1,40 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { role } from "@plexus/core";
-import type { Mesh } from "@plexus/mesh";
+import { connect, type Mesh } from "@plexus/mesh";
 import { seededRandom } from "@plexus/testing";
-import { remoteGraph } from "@plexus/workflow";
-import { describe, expect, onTestFinished, test } from "vitest";
+import * as workflow from "@plexus/workflow";
+import { describe, expect, test } from "vitest";
 import { plexus } from "../support/cli.ts";
 import { silent, upTo, useMeshes } from "../support/mesh.ts";
-import { startSecured } from "../support/secured.ts";
-import { Bank } from "./bank.ts";
-import { start, type Build } from "./processes.ts";
-import { Book, Collector, Debtor, Groups, Job, Jobs, Notices } from "./programs/collecting.ts";
-import { NINTH_RELEASE, TENTH_RELEASE, hasRelease } from "./released-build.ts";
+import * as collecting from "./programs/collecting.ts";
+import { Bank } from "./support/bank.ts";
+import { openSecuredStore, openStore } from "./support/fixtures.ts";
+import { OldRelease } from "./support/old-release.ts";
+import { startHost } from "./support/processes.ts";
+import type { Release } from "./support/releases.ts";
 
-const SEED = Number(process.env["PLEXUS_SIM_SEED"] ?? 1);
 const SOON = { timeout: 60_000 };
 const meshes = useMeshes();
 
-const SEND = {
-  task: (mesh, job) => mesh.submit(Collector, "task", job),
-  listener: (mesh, job) => mesh.publish(Jobs, job),
-  group: (mesh, job) => mesh.publish(Groups, job),
-  command: (mesh, job) => mesh.get(Debtor, job.key).collect.send(job),
-  subscription: (mesh, job) => mesh.publish(Notices, job),
-  follower: (mesh, job) => mesh.journal(Book).append(job.key, { type: "due", data: job }),
-  run: async (mesh, job) =>
-    void remoteGraph(mesh, "dunning")
-      .invoke({ job }, { thread: job.id })
-      .catch(() => undefined),
-} satisfies Record<string, (mesh: Mesh, job: Job) => Promise<unknown>>;
-type Kind = keyof typeof SEND;
+type Job = collecting.Job;
+
+/** The ways to give a job to a mesh, with the code of one release. */
+function sendersOf(mesh: Mesh, contracts = collecting, { remoteGraph } = workflow) {
+  const { Book, Collector, Debtor, Groups, Jobs, Notices } = contracts;
+  return {
+    task: (job) => mesh.submit(Collector, "task", job),
+    listener: (job) => mesh.publish(Jobs, job),
+    group: (job) => mesh.publish(Groups, job),
+    command: (job) => mesh.get(Debtor, job.key).collect.send(job),
+    subscription: (job) => mesh.publish(Notices, job),
+    follower: (job) => mesh.journal(Book).append(job.key, { type: "due", data: job }),
+    run: async (job) =>
+      void remoteGraph(mesh, "dunning")
+        .invoke({ job }, { thread: job.id })
+        .catch(() => undefined),
+  } satisfies Record<string, (job: Job) => Promise<unknown>>;
+}
+type Kind = keyof ReturnType<typeof sendersOf>;
 
 /** A job, and the step in which its first host dies. */
 interface Case extends Job {
@@ -37,8 +42,9 @@ interface Case extends Job {
   readonly stop: string;
 }
 
-function caseOf(kind: Kind, shape: Job["shape"], keysAt: string[], random: () => number): Case {
+function caseOf(kind: Kind, shape: Job["shape"], keysAt: string[]): Case {
   const id = [kind, shape, ...keysAt].join("-");
+  const random = seededRandom(id.length);
   const count = shape === "once" || shape === "nested" ? 0 : 3 + Math.floor(random() * 4);
   const items = upTo(count).map((n) => `item ${n}`);
   const later = items[1 + Math.floor(random() * (count - 1))]!;
@@ -60,28 +66,26 @@ function next(one: Case, key: string): Case {
   return { ...one, id: `${one.id} ${key}`, key, shape: "once", items: [], stop: "" };
 }
 
-interface Place {
-  readonly broker: { readonly url: string };
-  readonly name: string;
-  readonly creds?: string;
-}
+const hostAs = (bank: Bank, by: string) => startHost(meshes, "collector", by, bank.url);
 
-async function startHost(place: Place, bank: Bank, build: Build, by: string) {
-  const host = start(place, build, "collector", by, bank.url, place.creds ?? "");
-  onTestFinished(async () => host[Symbol.asyncDispose]());
-  await host.waitForLine("ready", 60_000);
-  return host;
-}
-
-/** Lets the host "first" begin the cases, and kills it when each is in its stop. */
-async function leaveOpen(place: Place, mesh: Mesh, bank: Bank, build: Build, cases: Case[]) {
-  const host = await startHost(place, bank, build, "first");
+/** Lets the host "first" begin the cases, and kills it when each is in its stop. Returns the bank's requests. */
+async function leaveOpen(old: OldRelease, cases: Case[], creds?: (user: string) => string) {
+  using bank = await Bank.start();
+  const host = await old.host("collector", "first", bank.url, creds?.("host") ?? "");
+  const mesh = await old.join(creds && { creds: creds("admin") });
+  const senders = sendersOf(mesh, old.module("collecting"), old.workflow);
   for (const { kind, stop, ...job } of cases) {
     bank.stops.set(job.id, stop);
-    await SEND[kind](mesh, job);
+    await senders[kind](job);
   }
   await expect.poll(() => bank.unstopped, SOON).toEqual([]);
   await host.kill("SIGKILL");
+  return bank.requests;
+}
+
+/** Opens a store in which these cases are open, and starts a bank that remembers them. */
+async function openCases(release: Release, name: string, cases: Case[]): Promise<Bank> {
+  return Bank.start(await openStore(meshes, release, name, (old) => leaveOpen(old, cases)));
 }
 
 /** Only the interrupted effect may have run twice, and then with one idempotency key. */
@@ -111,7 +115,7 @@ async function expectHeld(mesh: Mesh, bank: Bank, cases: Case[]): Promise<Case[]
   const beside = ordered
     .filter(({ kind }) => kind !== "subscription" && kind !== "follower")
     .map((one) => next(one, "another key"));
-  for (const { kind, stop: _, ...job } of [...behind, ...beside]) await SEND[kind](mesh, job);
+  for (const { kind, stop: _, ...job } of [...behind, ...beside]) await sendersOf(mesh)[kind](job);
   await expect
     .poll(() => mesh.tasks.deadLetters.list(), SOON)
     .toMatchObject(cases.map(() => DOUBT));
@@ -125,48 +129,62 @@ async function expectUnstarted(bank: Bank, jobs: readonly Case[]): Promise<void>
   expect(jobs.flatMap(({ id }) => bank.of(id, "start"))).toEqual([]);
 }
 
-describe.skipIf(!hasRelease)(`open work (seed ${SEED})`, { timeout: 180_000 }, () => {
-  const random = seededRandom(SEED);
+describe("open work", { timeout: 180_000 }, () => {
   const inTasksAndListeners = (shapes: Job["shape"][], keysAt: string[]) =>
-    shapes.flatMap((shape) => [
-      caseOf("task", shape, keysAt, random),
-      caseOf("listener", shape, keysAt, random),
-    ]);
+    shapes.flatMap((shape) => [caseOf("task", shape, keysAt), caseOf("listener", shape, keysAt)]);
 
   test("of 0.9.0 continues, with its code or with keys, and repeats no recorded effect", async () => {
-    using bank = await Bank.start();
     const shapes: Job["shape"][] = ["once", "input", "repeated"];
     const cases = [
       ...inTasksAndListeners([...shapes, "nested"], []),
       ...inTasksAndListeners(shapes, ["second"]),
-      caseOf("command", "repeated", ["second"], random),
-      caseOf("subscription", "repeated", [], random),
-      caseOf("follower", "input", ["second"], random),
-      caseOf("run", "repeated", ["second"], random),
+      caseOf("command", "repeated", ["second"]),
+      caseOf("subscription", "repeated", []),
+      caseOf("follower", "input", ["second"]),
+      caseOf("run", "repeated", ["second"]),
     ];
-    await leaveOpen(meshes, await meshes.join(), bank, NINTH_RELEASE, cases);
-    await startHost(meshes, bank, "current", "second");
+    using bank = await openCases("0.9.0", "open-work", cases);
+    await hostAs(bank, "second");
+    await expectEnded(bank, cases, "second");
+  });
+
+  test("of 0.10.0 continues in each kind, and repeats no recorded effect", async () => {
+    const keyed = ["first", "second"];
+    const cases = [...ORDERED, "task" as const, "run" as const].flatMap((kind) => [
+      caseOf(kind, "parallel", keyed),
+      // These kinds have one partition, which the first job holds.
+      ...(["command", "subscription", "follower"].includes(kind)
+        ? []
+        : [caseOf(kind, "nested", keyed), caseOf(kind, "input", [])]),
+    ]);
+    using bank = await openCases("0.10.0", "open-work", cases);
+    await hostAs(bank, "second");
     await expectEnded(bank, cases, "second");
   });
 
   test("that 0.10.0 has parked is a dead letter that holds its key until it is discarded", async () => {
-    using bank = await Bank.start();
-    const mesh = await meshes.join({ absent: () => undefined }); // so it migrates nothing
-    const cases = [...ORDERED, "task" as const].map((kind) => caseOf(kind, "parallel", [], random));
+    const cases = [...ORDERED, "task" as const].map((kind) => caseOf(kind, "parallel", []));
     // Its one record of "charge" follows a failure, which matters only once the name is repeated.
-    const late = caseOf("task", "late", [], random);
-    await leaveOpen(meshes, mesh, bank, NINTH_RELEASE, [...cases, late]);
-    const parking = await startHost(meshes, bank, TENTH_RELEASE, "parking");
-    const waiting = async () =>
-      (await mesh.tasks.list({ agent: "collector" })).map((one) => one.state);
-    await expect.poll(waiting, SOON).toEqual(upTo(4).map(() => "submitted"));
-    await expect.poll(() => bank.of(late.id, "start"), SOON).toHaveLength(2);
-    await parking.kill("SIGTERM");
+    const late = caseOf("task", "late", []);
+    const requests = await openStore(meshes, "0.9.0", "parked", async (old) => {
+      using bank = await Bank.start(await leaveOpen(old, [...cases, late]));
+      await using tenth = await OldRelease.open("0.10.0", old.place);
+      const parking = await tenth.host("collector", "parking", bank.url);
+      const mesh = await tenth.join();
+      const waiting = async () =>
+        (await mesh.tasks.list({ agent: "collector" })).map((one) => one.state);
+      await expect.poll(waiting, SOON).toEqual(upTo(4).map(() => "submitted"));
+      await expect.poll(() => bank.of(late.id, "start"), SOON).toHaveLength(2);
+      await parking.kill("SIGTERM");
+      return bank.requests;
+    });
+    using bank = await Bank.start(requests);
+    const mesh = await meshes.join();
 
-    const second = await startHost(meshes, bank, "current", "second");
+    const second = await hostAs(bank, "second");
     const behind = await expectHeld(mesh, bank, [...cases, late]);
     await second.kill("SIGKILL");
-    await startHost(meshes, bank, "current", "third");
+    await hostAs(bank, "third");
     const letters = () => mesh.tasks.deadLetters.list();
     const retriedAt = Date.now();
     for (const { id } of await letters()) await mesh.tasks.deadLetters.retry(id);
@@ -182,16 +200,15 @@ describe.skipIf(!hasRelease)(`open work (seed ${SEED})`, { timeout: 180_000 }, (
   });
 
   test("whose repeats are renamed holds its key, and its retry with mended code goes first", async () => {
-    using bank = await Bank.start();
-    const mesh = await meshes.join();
     // With one record only, nothing shows that the name is repeated.
-    const cases = ORDERED.map((kind) => caseOf(kind, "repeated", ["renamed"], random));
+    const cases = ORDERED.map((kind) => caseOf(kind, "repeated", ["renamed"]));
     for (const one of cases) Object.assign(one, { stop: "item 2" });
-    await leaveOpen(meshes, mesh, bank, NINTH_RELEASE, cases);
-    const renamed = await startHost(meshes, bank, "current", "renamed");
+    using bank = await openCases("0.9.0", "repeats", cases);
+    const mesh = await meshes.join();
+    const renamed = await hostAs(bank, "renamed");
     const behind = await expectHeld(mesh, bank, cases);
     await renamed.kill("SIGTERM");
-    await startHost(meshes, bank, "current", "mended");
+    await hostAs(bank, "mended");
     await expectUnstarted(bank, behind);
     for (const { id } of await mesh.tasks.deadLetters.list())
       await mesh.tasks.deadLetters.retry(id);
@@ -202,16 +219,15 @@ describe.skipIf(!hasRelease)(`open work (seed ${SEED})`, { timeout: 180_000 }, (
   });
 
   test("that no code can match fails a replay, and runs again if the operator says so", async () => {
-    using bank = await Bank.start();
+    const stuck = caseOf("listener", "parallel", ["second"]);
+    using bank = await openCases("0.9.0", "unmatched", [stuck]);
     const mesh = await meshes.join();
-    const stuck = caseOf("listener", "parallel", ["second"], random);
-    await leaveOpen(meshes, mesh, bank, NINTH_RELEASE, [stuck]);
     const access = ["--server", meshes.broker.url, "--mesh", meshes.name];
     const program = join(import.meta.dirname, "programs", "collector.ts");
     const replay = ["replay", "--open", "collector", "--definition", program, ...access];
     const tried = await plexus(replay, { alone: true });
     expect(tried).toMatchObject({ code: 1, stdout: expect.stringContaining('repeated "charge"') });
-    await startHost(meshes, bank, "current", "second");
+    await hostAs(bank, "second");
     const behind = await expectHeld(mesh, bank, [stuck]);
     const [{ id } = { id: "" }] = await mesh.tasks.deadLetters.list();
     const retry = ["dlq", "retry", id, "--run", "charge", "--yes", ...access];
@@ -222,31 +238,33 @@ describe.skipIf(!hasRelease)(`open work (seed ${SEED})`, { timeout: 180_000 }, (
   });
 
   test("holds its key in a secured mesh too, where an operator discards it", async () => {
-    using bank = await Bank.start();
-    const graph = { graph: "dunning" };
-    await using secured = await startSecured(
-      [
-        role("host", {
-          hosts: [Collector, Debtor, graph],
-          subscribes: [Notices],
-          follows: [{ source: Book, name: "audit" }],
-        }),
-      ],
-      { log: silent },
+    const cases = ORDERED.map((kind) => caseOf(kind, "parallel", []));
+    const place = await openSecuredStore(
+      "0.9.0",
+      "secured-work",
+      (old) => {
+        const { Book, Collector, Debtor, Notices } = old.module<typeof collecting>("collecting");
+        const hosts = [Collector, Debtor, { graph: "dunning" }];
+        const follows = [{ source: Book, name: "audit" }];
+        return [old.core.role("host", { hosts, subscribes: [Notices], follows })];
+      },
+      (old, { creds }) => leaveOpen(old, cases, creds),
     );
-    const host = {
-      broker: secured,
-      name: secured.mesh,
-      creds: await secured.issue("host", "host"),
-    };
-    const cases = ORDERED.map((kind) => caseOf(kind, "parallel", [], random));
-    const { admin } = secured;
-    await leaveOpen(host, admin, bank, NINTH_RELEASE, cases);
-    await startHost(host, bank, "current", "second");
+    using bank = await Bank.start(place.notes);
+    const servers = place.broker.url;
+    const push = ["auth", "push", "--dir", place.dir, "--server", servers];
+    expect(await plexus(push)).toMatchObject({ code: 0 });
+    await using admin = await connect({
+      servers,
+      creds: place.creds("admin"),
+      http: false,
+      log: silent,
+    });
+    await startHost(place, "collector", "second", bank.url, place.creds("host"));
     const behind = await expectHeld(admin, bank, cases);
     for (const { id } of await admin.tasks.deadLetters.list())
       await admin.tasks.deadLetters.discard(id);
     await expectEnded(bank, behind, "second");
-    expect(secured.brokers[0]!.log(1_000)).not.toMatch(/violation/i);
+    expect(place.broker.log(1_000)).not.toMatch(/violation/i);
   });
 });

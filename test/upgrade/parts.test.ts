@@ -2,16 +2,13 @@ import { expect, it } from "vitest";
 import { useAssistants } from "../support/assistants.ts";
 import { claude, found, says, searches, thinking } from "../support/claude-search.ts";
 import { comparable, pageOf, type Part } from "../support/ui-parts.ts";
-import { start } from "./processes.ts";
+import { startHost } from "./support/processes.ts";
 
 const rig = useAssistants();
 const outline = (parts: Part[]) => parts.map((one) => one["text"] ?? one["type"]);
 
-async function host(program: string) {
-  const process = start(rig.meshes, "current", program, rig.provider.url);
-  await process.waitForLine("ready", 60_000);
-  return process;
-}
+const host = (program: string, ...args: string[]) =>
+  startHost(rig.meshes, program, rig.provider.url, ...args);
 
 it("a page loses only the unfinished reasoning when the host is killed, and a paused search is not repeated", async () => {
   await using first = await host("search-host");

@@ -3,8 +3,9 @@ import { publishKeyrings } from "@plexus/mesh";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
-import { outcome, start, startHost } from "./processes.ts";
-import { RELEASES, hasRelease } from "./released-build.ts";
+import { openStore } from "./support/fixtures.ts";
+import { outcome, start, startHost } from "./support/processes.ts";
+import { RELEASES } from "./support/releases.ts";
 
 const meshes = useMeshes();
 
@@ -35,27 +36,24 @@ async function protect(): Promise<void> {
   vi.stubEnv("PLEXUS_IDENTITY", identity);
 }
 
-test.skipIf(!hasRelease).each([
+test.each([
   ...RELEASES.map((release) => [release, "shared"] as const),
-  ["released", "confidential"],
-  ...sized([], [["released", "isolated"]] as const), // a confidential mesh is isolated too
+  ["0.1.0", "confidential"],
+  ...sized([], [["0.1.0", "isolated"]] as const), // a confidential mesh is isolated too
 ] as const)(
-  "what the %s build has stored is there after an upgrade, and can be worked on with: %s",
+  "what %s has stored is there after an upgrade, and can be worked on with: %s",
   async (release, streams) => {
-    // Connect first, because today's build refuses to start beside a host older than 0.9.0.
-    const operator = await meshes.join({ isolated: streams === "isolated" });
-    const before = await startHost(meshes, release, "old");
-    const left = await outcome(start(meshes, release, "write"), "written");
-    await operator.agents.drain(operator.agents.list("desk")[0]!.instance);
-    await expect.poll(() => operator.agents.list("desk")).toEqual([]);
-    await operator.close();
-    await before.kill("SIGTERM");
-    await meshes.broker.restart();
+    const left = await openStore(meshes, release, "everything", async (old) => {
+      const host = await old.host("host", "old");
+      const written = await outcome(old.start("write"), "written");
+      await host.kill("SIGTERM");
+      return written;
+    });
     if (streams === "confidential") await protect();
     if (streams !== "shared") await isolate();
 
-    await using after = await startHost(meshes, "current", "new", "archive");
-    const seen = JSON.parse(await outcome(start(meshes, "current", "read", left), "seen"));
+    await using after = await startHost(meshes, "host", "new", "archive");
+    const seen = JSON.parse(await outcome(start(meshes, "read", left), "seen"));
     expect(after.stderr()).toBe("");
     expect(seen).toEqual({
       result: { by: "old", receipt: "receipt a", day: "2026-12-19T12:00:00.000Z" },

@@ -3,8 +3,8 @@ import type { StubBehaviour, StubRequest } from "@plexus/testing";
 import { expect, it } from "vitest";
 import { lastOf, useAssistants } from "../support/assistants.ts";
 import { inTurn, upTo } from "../support/mesh.ts";
-import { start, type Build } from "./processes.ts";
-import { THIRD_RELEASE, hasRelease } from "./released-build.ts";
+import { openStore } from "./support/fixtures.ts";
+import { startHost } from "./support/processes.ts";
 
 const rig = useAssistants();
 const link = { mediaType: "image/png", url: "https://files.example/receipt.png" };
@@ -45,41 +45,31 @@ const WAYS_TO_GET_STUCK: Record<string, (chat: Conversation) => Promise<unknown>
   full: (chat) => inTurn(upTo(5), () => statusOf(chat.send("Tell more."))),
 };
 
-async function host(build: Build) {
-  const process = start(rig.meshes, build, "tools-host", rig.provider.url);
-  await process.waitForLine("ready", 60_000);
-  const stop = async () => {
-    await process.kill("SIGTERM");
-    await process.exited;
-  };
-  return { [Symbol.asyncDispose]: stop };
-}
+const ways = Object.keys(WAYS_TO_GET_STUCK);
+const hello = (chatOf: (id: string) => Conversation) =>
+  Promise.all(ways.map((id) => statusOf(chatOf(id).send("Hello."))));
 
-it.runIf(hasRelease)(
-  "chats that 0.3.0 has left stuck recover with their next message",
-  async () => {
-    rig.provider.always(strict);
-    const mesh = await rig.meshes.join();
-    const chatOf = (id: string) => conversation(mesh, "support", id);
-    const ways = Object.keys(WAYS_TO_GET_STUCK);
-    const hello = () => Promise.all(ways.map((id) => statusOf(chatOf(id).send("Hello."))));
-    let question: string;
-    {
-      await using _ = await host(THIRD_RELEASE);
-      await Promise.all(ways.map((id) => WAYS_TO_GET_STUCK[id]!(chatOf(id))));
-      expect(await hello()).toEqual(ways.map(() => "failed"));
-      question = (await chatOf("waiting").send("guarded paid 1").result).questions[0]!.id;
-      await chatOf("refused").send("First.").result;
-      rig.provider.next(refuse("A bad setting."));
-      expect(await statusOf(chatOf("refused").send("Second."))).toBe("failed");
-    }
-    {
-      await using _ = await host("current");
-      expect(await hello()).toEqual(ways.map(() => "completed"));
-      expect((await chatOf("refused").regenerate().result).text).toBe("re: Second.");
-      const events = await Array.fromAsync(chatOf("waiting").answer(question, true));
-      expect(events).toContainEqual(expect.objectContaining({ output: "PAID" }));
-      expect(await statusOf(chatOf("waiting").send("This is FORBIDDEN."))).toBe("failed");
-    }
-  },
-);
+it("chats that 0.3.0 has left stuck recover with their next message", async () => {
+  rig.provider.always(strict);
+  const question = await openStore(rig.meshes, "0.3.0", "stuck-chats", async (old) => {
+    const host = await old.host("tools-host", rig.provider.url);
+    const mesh = await old.join();
+    const chatOf = (id: string) => old.assistant.conversation(mesh, "support", id);
+    await Promise.all(ways.map((id) => WAYS_TO_GET_STUCK[id]!(chatOf(id))));
+    expect(await hello(chatOf)).toEqual(ways.map(() => "failed"));
+    const { questions } = await chatOf("waiting").send("guarded paid 1").result;
+    await chatOf("refused").send("First.").result;
+    rig.provider.next(refuse("A bad setting."));
+    expect(await statusOf(chatOf("refused").send("Second."))).toBe("failed");
+    await host.kill("SIGTERM");
+    return questions[0]!.id;
+  });
+  const mesh = await rig.meshes.join();
+  const chatOf = (id: string) => conversation(mesh, "support", id);
+  await startHost(rig.meshes, "tools-host", rig.provider.url);
+  expect(await hello(chatOf)).toEqual(ways.map(() => "completed"));
+  expect((await chatOf("refused").regenerate().result).text).toBe("re: Second.");
+  const events = await Array.fromAsync(chatOf("waiting").answer(question, true));
+  expect(events).toContainEqual(expect.objectContaining({ output: "PAID" }));
+  expect(await statusOf(chatOf("waiting").send("This is FORBIDDEN."))).toBe("failed");
+});

@@ -3,11 +3,10 @@ import type { Mesh } from "@plexus/mesh";
 import { expect, it } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
-import { outcome, start } from "./processes.ts";
-import { NINTH_RELEASE, hasRelease } from "./released-build.ts";
+import { openStore } from "./support/fixtures.ts";
+import { outcome } from "./support/processes.ts";
 
 const meshes = useMeshes();
-const SLOW = { timeout: 120_000 };
 const job = { input: z.string(), output: z.string(), durable: true } as const;
 const Kiln = agent("kiln", { capabilities: { fire: job } });
 
@@ -15,13 +14,11 @@ const submit = (mesh: Mesh, key: string, tenant: string) =>
   mesh.submit(Kiln, "fire", "pots", { key, tenant });
 /** The hosts answer with the id of the task. */
 const run = async (...given: Parameters<typeof submit>) => (await submit(...given)).result();
-async function submitOld(key: string, tenant: string): Promise<string> {
-  await using old = start(meshes, NINTH_RELEASE, "tenant-keys", "submit", key, tenant);
-  return await outcome(old, "task");
-}
+const openKiln = () =>
+  openStore(meshes, "0.9.0", "tenant-keys", (old) => outcome(old.start("tenant-keys"), "task"));
 
-it.runIf(hasRelease)("a task that 0.9.0 has queued is found only by its tenant", SLOW, async () => {
-  const stored = await submitOld("monday", "north");
+it("a task that 0.9.0 has queued is found only by its tenant", async () => {
+  const stored = await openKiln();
   const mesh = await meshes.join();
   expect((await submit(mesh, "monday", "south")).id).not.toBe(stored);
   expect((await submit(mesh, "monday", "north")).id).toBe(stored);
@@ -30,29 +27,24 @@ it.runIf(hasRelease)("a task that 0.9.0 has queued is found only by its tenant",
   expect(await run(mesh, "monday", "west")).not.toBe(stored);
 });
 
-it.runIf(hasRelease)(
-  "a tenant finds a decision and a schedule of 0.9.0 by name",
-  SLOW,
-  async () => {
-    await using old = start(meshes, NINTH_RELEASE, "tenant-keys", "name", "daily");
-    await outcome(old, "stored");
-    const mesh = await meshes.join();
-    const { decisions, schedules } = mesh;
-    await mesh.host(Kiln, { fire: (_, { id }) => id });
-    // The task that a leader of 0.9.0 has submitted, if it died before it noted the firing.
-    const at = Math.floor(Date.now() / 1_000) * 1_000;
-    const time = new Date(at).toISOString().replaceAll(/[-:]|\.000/g, "");
-    const fired = await submit(mesh, `schedule:daily-${time}`, "default");
-    await forTenant("north", async () => {
-      const again = await mesh.decide("Fire?", { id: "daily", voters: { potter: () => "no" } });
-      expect([again.value, (await decisions.get("daily")).value]).toEqual(["yes", "yes"]);
-      expect((await schedules.get("daily")).input).toBe("pots");
-      expect([await decisions.list(), await schedules.list()]).toEqual([[], []]);
-      await schedules.set("daily", { agent: Kiln, capability: "fire", input: "pots", at });
-    });
-    const status = () => schedules.get("daily");
-    await expect
-      .poll(status, { timeout: 20_000 })
-      .toMatchObject({ tenant: "north", history: [{ id: fired.id }] });
-  },
-);
+it("a tenant finds a decision and a schedule of 0.9.0 by name", async () => {
+  await openKiln();
+  const mesh = await meshes.join();
+  const { decisions, schedules } = mesh;
+  await mesh.host(Kiln, { fire: (_, { id }) => id });
+  // The task that a leader of 0.9.0 has submitted, if it died before it noted the firing.
+  const at = Math.floor(Date.now() / 1_000) * 1_000;
+  const time = new Date(at).toISOString().replaceAll(/[-:]|\.000/g, "");
+  const fired = await submit(mesh, `schedule:daily-${time}`, "default");
+  await forTenant("north", async () => {
+    const again = await mesh.decide("Fire?", { id: "daily", voters: { potter: () => "no" } });
+    expect([again.value, (await decisions.get("daily")).value]).toEqual(["yes", "yes"]);
+    expect((await schedules.get("daily")).input).toBe("pots");
+    expect([await decisions.list(), await schedules.list()]).toEqual([[], []]);
+    await schedules.set("daily", { agent: Kiln, capability: "fire", input: "pots", at });
+  });
+  const status = () => schedules.get("daily");
+  await expect
+    .poll(status, { timeout: 20_000 })
+    .toMatchObject({ tenant: "north", history: [{ id: fired.id }] });
+});

@@ -1,16 +1,13 @@
 import { conversation } from "@plexus/assistant";
 import { expect, it } from "vitest";
 import { useAssistants } from "../support/assistants.ts";
-import { start } from "./processes.ts";
+import { startHost } from "./support/processes.ts";
 
 const rig = useAssistants();
 const titlings = () => rig.provider.calls.filter(({ model }) => model === "cheap").length;
 
-async function host(program: string) {
-  const process = start(rig.meshes, "current", program, rig.provider.url);
-  await process.waitForLine("ready", 60_000);
-  return process;
-}
+const host = (program: string, ...args: string[]) =>
+  startHost(rig.meshes, program, rig.provider.url, ...args);
 
 it("metadata and feedback outlast a killed host, and its title is not asked for again", async () => {
   await using first = await host("titles-host");

@@ -5,10 +5,12 @@ import { resultsIn, steps } from "../interop/frameworks/steps.ts";
 import { useMeshes } from "../support/mesh.ts";
 import { useModels } from "../support/models.ts";
 import { ask } from "../support/patterns.ts";
-import { start, type Build } from "./processes.ts";
-import { Mover } from "./programs/mover.ts";
-import { Porter, loops, openDesk } from "./programs/loops.ts";
-import { FIRST_RELEASE, NINTH_RELEASE, RELEASES, hasRelease } from "./released-build.ts";
+import type * as Loops from "./programs/loops.ts";
+import { loops, openDesk } from "./programs/loops.ts";
+import type * as Movers from "./programs/mover.ts";
+import { openStore } from "./support/fixtures.ts";
+import { startHost } from "./support/processes.ts";
+import { RELEASES } from "./support/releases.ts";
 
 const meshes = useMeshes();
 const models = useModels();
@@ -34,46 +36,53 @@ async function mover(): Promise<ModelServer> {
 const moved = (job: string, thing: string) =>
   `${job} cups by old, ${job} books by old, ${job} ${thing} by new`;
 
-describe.skipIf(!hasRelease).each(RELEASES)("tool loops of %s", (release) => {
-  test("are finished by today's code, which repeats nothing that was recorded", async () => {
+test.each(RELEASES)(
+  "tool loops of %s are finished, and nothing recorded is repeated",
+  async (release) => {
+    const asks = release !== "0.1.0";
+    const task = await openStore(meshes, release, "tool-loops", async (old) => {
+      const host = await old.host("loop-host", (await mover()).url);
+      const mesh = await old.join();
+      const chat = old.workflow.remoteGraph(mesh, "chat");
+      const form = old.workflow.remoteGraph(mesh, "form");
+      const { Porter } = old.module<typeof Loops>("loops");
+      const { id } = await mesh.submit(Porter, "carry", "task pack piano");
+      const [stopped] = [
+        chat.invoke(ask("stop pack piano"), { thread: "stop" }),
+        chat.invoke(ask("chat pack piano"), { thread: "chat" }),
+        form.invoke({ text: "form pack piano" }, { thread: "form" }),
+      ].map((run) => run.catch(() => undefined));
+      for (const job of ["task", "chat", "form", "stop"])
+        await host.waitForLine(`did ${job} piano`);
+      await Promise.all([chat.cancel("stop"), stopped]);
+      if (asks) {
+        await chat.invoke(ask("asked-chat ship sofa"), { thread: "asked" });
+        await form.invoke({ text: "asked-form ship sofa" }, { thread: "asked" });
+      }
+      return id;
+    });
     const server = await mover();
     await using llm = await openDesk(server.url);
     const done: string[] = [];
     const today = loops(llm, async (what) => (done.push(what), `${what} by new`));
-    const mesh = await meshes.join({ absent: () => undefined }); // so it migrates nothing
-    await using old = start(meshes, release, "loop-host", server.url);
-    await old.waitForLine("ready");
+    const mesh = await meshes.join();
+    await today.host(mesh);
     const [chat, form] = [remoteGraph(mesh, today.chat), remoteGraph(mesh, today.form)];
 
-    const task = await mesh.submit(Porter, "carry", "task pack piano");
-    const finished = Promise.all([
-      task.result({ timeout: "1m" }),
-      chat
-        .invoke(ask("chat pack piano"), { thread: "chat" })
-        .then(({ output }) => lastText(output.messages)),
-      form
-        .invoke({ text: "form pack piano" }, { thread: "form" })
-        .then(({ output }) => output.text),
-    ]);
-    const stopped = chat.invoke(ask("stop pack piano"), { thread: "stop" }).catch(() => undefined);
-    for (const job of ["task", "chat", "form", "stop"]) await old.waitForLine(`did ${job} piano`);
-    await chat.cancel("stop");
-    await stopped;
-    const asks = release !== FIRST_RELEASE;
-    if (asks) {
-      await chat.invoke(ask("asked-chat ship sofa"), { thread: "asked" });
-      await form.invoke({ text: "asked-form ship sofa" }, { thread: "asked" });
-    }
-    process.kill(old.pid, "SIGKILL");
-    const successor = await meshes.join();
-    await today.host(successor);
-
-    expect(await finished).toEqual(["task", "chat", "form"].map((job) => moved(job, "piano")));
+    const states = () => Promise.all([chat.getState("chat"), form.getState("form")]);
+    const completed = { status: "completed" };
+    await expect.poll(states, { timeout: 60_000 }).toMatchObject([completed, completed]);
+    const [ofChat, ofForm] = await states();
+    expect([
+      await mesh.tasks.get(task).result({ timeout: "1m" }),
+      lastText(ofChat.values.messages as Parameters<typeof lastText>[0]),
+      ofForm.values.text,
+    ]).toEqual(["task", "chat", "form"].map((job) => moved(job, "piano")));
     const next = await chat.invoke(ask("And now?"), { thread: "stop" });
     const kept = /^stop cups by old, stop books by old, .*may have taken effect/;
     expect(lastText(next.output.messages)).toMatch(kept);
     expect(done.toSorted()).toEqual(["chat piano", "form piano", "task piano"]);
-    expect(server.count).toBe(4 * 3 + (asks ? 2 * 2 : 0));
+    expect(server.count).toBe(4);
     if (!asks) return;
 
     const yes = new Command({ resume: "yes" });
@@ -82,18 +91,18 @@ describe.skipIf(!hasRelease).each(RELEASES)("tool loops of %s", (release) => {
     expect((await form.invoke(yes, { thread: "asked" })).output.text).toBe(
       moved("asked-form", "sofa"),
     );
-  }, 120_000);
-});
+  },
+);
 
-describe.skipIf(!hasRelease)("a task whose last tool loop is open", () => {
-  const ONE = ["cups+books piano"];
-  const TWO = ["cups books", "lamps piano"];
+describe("a task whose last tool loop is open", () => {
+  const PROMPTS = { "one-loop": ["cups+books piano"], "two-loops": ["cups books", "lamps piano"] };
 
-  test.each<[string, Build, Build, string[], string]>([
-    ["continues once its only loop has got a key", NINTH_RELEASE, "current", ONE, "keys"],
-    ["continues with two loops in a row", NINTH_RELEASE, "current", TWO, "none"],
-    ["continues once two loops in a row have got keys", NINTH_RELEASE, "current", TWO, "keys"],
-  ])("%s", { timeout: 120_000 }, async (_, from, to, prompts, keys) => {
+  test.each([
+    ["continues once its only loop has got a key", "one-loop", "keys"],
+    ["continues with two loops in a row", "two-loops", "none"],
+    ["continues once two loops in a row have got keys", "two-loops", "keys"],
+  ] as const)("%s", async (_, name, keys) => {
+    const prompts = PROMPTS[name];
     const server = await models.server();
     // Each word of a prompt is a step, whose things are packed in parallel.
     server.always((request) => {
@@ -102,19 +111,20 @@ describe.skipIf(!hasRelease)("a task whose last tool loop is open", () => {
       );
       return steps(request, script, resultsIn(request).join().replaceAll(/["\\]/g, ""));
     });
-    const mesh = await meshes.join();
-    await using before = start(meshes, from, "mover-host", server.url, "old", "none");
-    await before.waitForLine("ready", 60_000);
-    const task = await mesh.submit(Mover, "move", prompts);
-    const interrupted = await before.waitForLine(/^did piano/);
-    process.kill(before.pid, "SIGKILL");
+    const { id, interrupted } = await openStore(meshes, "0.9.0", name, async (old) => {
+      const host = await old.host("mover-host", server.url, "old", "none");
+      const { Mover } = old.module<typeof Movers>("mover");
+      const task = await (await old.join()).submit(Mover, "move", prompts);
+      return { id: task.id, interrupted: await host.waitForLine(/^did piano/) };
+    });
 
-    await using after = start(meshes, to, "mover-host", server.url, "new", keys);
-    const texts = await task.result({ timeout: "1m" });
+    const before = server.count;
+    const after = await startHost(meshes, "mover-host", server.url, "new", keys);
+    const texts = (await (await meshes.join()).tasks.get(id).result({ timeout: "1m" })) as string[];
     process.kill(after.pid, "SIGKILL");
     const things = prompts.flatMap((prompt) => prompt.split(/[ +]/)).slice(0, -1);
     expect(texts.join()).toBe([...things.map((one) => `${one} by old`), "piano by new"].join());
-    expect(server.count).toBe(3 * prompts.length);
+    expect(server.count).toBe(before + 1);
     // Only the interrupted tool runs again, and under the idempotency key that it had.
     const printed = await Array.fromAsync(after.lines());
     expect(printed.filter((line) => line.startsWith("did"))).toEqual([interrupted]);

@@ -11,11 +11,11 @@ import { freePort } from "../../support/free-port.ts";
 import { useMeshes } from "../../support/mesh.ts";
 import type { TestProcess } from "../../support/processes.ts";
 import { noPython, startPython } from "../../support/python.ts";
-import { hasRelease } from "../../upgrade/released-build.ts";
+import { fixture } from "../../upgrade/support/fixtures.ts";
 
 /** The helper that `plexus init` of 0.9.0 has copied into each project. */
 const COPIED = "10a5bf0f2b05:packages/bundle/templates/python/service/plexus.py";
-const LIBRARIES = hasRelease ? ["the package", "its copied helper"] : ["the package"];
+const LIBRARIES = ["the package", "its copied helper"];
 
 const Runner = agent("runner", {
   capabilities: { run: { input: z.string(), output: z.unknown(), durable: true } },
@@ -38,7 +38,9 @@ describe.skipIf(noPython).each(LIBRARIES)("a service of 0.9.0 on %s", (library) 
     const folder = mkdtempSync(join(tmpdir(), "plexus-helper-"));
     const env: Record<string, string> = { SERVICE_SECRET: "ours" };
     if (library === "its copied helper") {
-      const helper = execFileSync("git", ["show", COPIED], { cwd: import.meta.dirname });
+      const helper = await fixture("0.9.0", "python-helper", async () =>
+        execFileSync("git", ["show", COPIED], { cwd: import.meta.dirname, encoding: "utf8" }),
+      );
       writeFileSync(join(folder, "plexus.py"), helper);
       env["PYTHONPATH"] = folder;
     }

@@ -1,10 +1,10 @@
-// Serves the assistant `support` until it is told to end. Arguments: the model's URL, and "checks" to give it a `before` check.
+// Serves the assistant `support` until it is told to end. Argument: the model's URL.
 import { assistant, serve } from "@plexus/assistant";
 import { openModels, tool } from "@plexus/llm";
 import { connect, shutdownSignal } from "@plexus/mesh";
 import { z } from "zod";
 
-const [baseUrl, checks] = process.argv.slice(2);
+const [baseUrl] = process.argv.slice(2);
 const camera = tool("camera", {
   description: "Takes a picture",
   input: z.object({}),
@@ -13,7 +13,6 @@ const camera = tool("camera", {
 const support = assistant("support", {
   tools: [camera],
   summary: { maxTokens: 1_000_000 },
-  ...(checks && { checks: { before: () => true as const } }),
 });
 
 await using mesh = await connect({ name: "old" });

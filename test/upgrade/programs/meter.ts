@@ -4,7 +4,7 @@ import { connect } from "@plexus/mesh";
 import { z } from "zod";
 
 const [keep, ...readings] = process.argv.slice(2);
-const durable = keep === "default" ? true : { keep: keep as Duration, maxBytes: 1e6 };
+const durable = { keep: keep as Duration, maxBytes: 1e6 };
 const Readings = topic("readings", { schema: z.string(), durable });
 
 await using mesh = await connect();

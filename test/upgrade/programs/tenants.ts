@@ -1,4 +1,4 @@
-// Asks for two tenants and for none, in a graph and in a task's handler, and hosts both until it is killed.
+// Hosts a graph and a task that ask. With "submits", it gives each work of two tenants and of none.
 import { agent } from "@plexus/core";
 import { connect } from "@plexus/mesh";
 import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
@@ -17,7 +17,7 @@ await mesh.host(Refunds, {
   pay: graphTask(mesh, graph),
   ship: async (_, { id }) => (await mesh.questions.ask("Ship?", { key: id })).answer,
 });
-for (const tenant of ["north", "south", "default"]) {
+for (const tenant of process.argv[2] === "submits" ? ["north", "south", "default"] : []) {
   for (const name of ["pay", "ship"] as const) await mesh.submit(Refunds, name, {}, { tenant });
 }
 console.log("ready");

@@ -6,7 +6,7 @@ import { z } from "zod";
 
 const Steps = topic("steps", { schema: z.number(), durable: true, key: () => "one" });
 const Judge = agent("judge", {
-  capabilities: { passes: { input: z.number(), output: z.boolean() } },
+  capabilities: { passes: { input: z.number(), output: z.boolean(), idempotent: true } },
 });
 const on = { topic: Steps, afterDeadLetter: process.argv[2] as "continue" | "wait" };
 const mesh = await connect({ http: false });

@@ -1,3 +1,4 @@
+import { connect as connectNats } from "@nats-io/transport-node";
 import { agent, entity, topic } from "@plexus/core";
 import { startBroker } from "@plexus/testing";
 import { describe, expect, test, vi } from "vitest";
@@ -361,11 +362,13 @@ test("a task whose handler calls something halted is put off, and no attempt of 
 });
 
 test("a halt takes no further stream where a mesh has its five", async () => {
-  const [mesh, nats] = await Promise.all([meshes.join(), meshes.nats()]);
+  const APP = { jetstream: { max_streams: 6 }, users: [{ user: "app", password: "app" }] };
+  await using broker = await startBroker({ config: { accounts: { APP }, no_auth_user: "app" } });
+  await using mesh = await meshes.join({ servers: broker.url });
+  await using nats = await connectNats({ servers: broker.url });
   const streams = async (): Promise<string[]> => {
     const answer = await nats.request("$JS.API.STREAM.NAMES", "{}");
-    const names = answer.json<{ streams: string[] }>().streams;
-    return names.filter((name) => name.includes(meshes.name));
+    return answer.json<{ streams: string[] }>().streams;
   };
   expect(await streams()).toHaveLength(1);
   await mesh.halt("desk.trade");

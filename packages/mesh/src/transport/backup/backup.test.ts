@@ -315,12 +315,13 @@ test("a backup takes only its own mesh, overwrites nothing, and leaves no file i
   await expect(backUp({ signal: broken.signal, onProgress })).rejects.toThrow("Ctrl-C");
   expect(await readdir(folder())).toEqual([]);
   const made = await backUp();
-  expect(made.streams.map(({ stream }) => stream.slice(t.name.length + 1))).toEqual([
+  expect(made.streams.map(({ stream }) => stream.split(`${t.name}-`)[1])).toEqual([
     "dead",
     "results",
     "effects",
     "state-notes",
     "tasks",
+    "leases",
   ]);
   expect(made.inMemory).toContain(`KV_${t.name}-quick`);
   await expect(backUp()).rejects.toThrow("is not empty");

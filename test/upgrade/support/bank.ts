@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
-import type { Request } from "./programs/collecting.ts";
+import type { Request } from "../programs/collecting.ts";
 
 /** The callee of the effects in `programs/collecting.ts`. It keeps every request that it gets. */
 export class Bank implements Disposable {
@@ -15,8 +15,9 @@ export class Bank implements Disposable {
     void json(message).then((request) => this.#answer(request as Request, response));
   });
 
-  static async start(): Promise<Bank> {
+  static async start(earlier: readonly Request[] = []): Promise<Bank> {
     const bank = new Bank();
+    bank.requests.push(...earlier);
     await once(bank.#server.listen(0, "127.0.0.1"), "listening");
     return bank;
   }
