@@ -48,9 +48,12 @@ tests:
     interval: 1m
     input_series:
       - { series: 'up{mesh="m",job="a"}', values: 1 0 1 0 1 0 1 0 }
-      - { series: 'process_start_time_seconds{mesh="m",job="a"}', values: 1 _ 2 _ 3 _ 4 stale }
+      - {
+          series: 'plexus_process_start_time_seconds{mesh="m",job="a"}',
+          values: 1 _ 2 _ 3 _ 4 stale,
+        }
       - { series: 'up{mesh="m",job="b"}', values: 1+0x7 }
-      - { series: 'process_start_time_seconds{mesh="m",job="b"}', values: 1 2+0x6 }
+      - { series: 'plexus_process_start_time_seconds{mesh="m",job="b"}', values: 1 2+0x6 }
       - { series: 'up{job="postgres"}', values: 1+0x7 }
       - { series: 'process_start_time_seconds{job="postgres"}', values: 1+1x7 }
       - { series: plexus_monitor_up, values: 1+0x7 }
@@ -98,11 +101,6 @@ tests:
       - {
           series: 'plexus_process_start_time_seconds{mesh="m",job="new",hostname="d"}',
           values: _x6 4 4,
-        }
-      - { series: 'up{mesh="m",job="old"}', values: 1 stale 1 stale 1 stale 1 1 }
-      - {
-          series: 'process_start_time_seconds{mesh="m",job="old"}',
-          values: 1 stale 2 stale 3 stale 4 4,
         }
       - { series: plexus_monitor_up, values: 1+0x7 }
     promql_expr_test:

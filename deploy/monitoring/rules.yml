@@ -650,16 +650,10 @@ groups:
           action: "Start it. If you have retired it, silence this alert for six hours."
           runbook: docs/operating/monitoring.md#health-probes-and-metrics
 
-      # A deploy may give a new container the address of a removed one, but not its hostname. A process before 0.8.0 reports no
-      # hostname, so its start counts unless its address has left Prometheus' targets before.
+      # A deploy may give a new container the address of a removed one, but not its hostname.
       - alert: PlexusRestartsOften
         expr: |
-          (
-            max by (mesh, job, instance) (changes(plexus_process_start_time_seconds[30m]))
-            or max by (mesh, job, instance) (changes(process_start_time_seconds[30m]))
-              - max by (mesh, job, instance) (count_over_time((up offset 1m unless up)[30m:1m]))
-            or max by (mesh, job, instance) (changes(process_start_time_seconds[30m]))
-          ) >= 3
+          max by (mesh, job, instance) (changes(plexus_process_start_time_seconds[30m])) >= 3
           and on (mesh, job, instance) last_over_time(instance:plexus_target:up[10m])
         labels: { severity: critical }
         annotations:

@@ -24,10 +24,6 @@ test("plexus load shows what is placed where", async () => {
   const { stdout } = await plexus(["load", "porter", "--json"], { env });
   expect(JSON.parse(stdout)).toMatchObject({ instances: [{ agent: "porter", placed: 2 }] });
   expect(await plexus(["load", "nobody"], { env })).toMatchObject({ code: 3 });
-  expect(await plexus(["balancer"], { env })).toMatchObject({
-    code: 2,
-    stderr: expect.stringContaining("plexus load"),
-  });
   end.open();
   await Promise.all(tasks.map((task) => task.result()));
 });

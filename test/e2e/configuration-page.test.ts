@@ -13,6 +13,5 @@ test("the reference of the configuration has a row for each variable that the co
   });
   const rows = read("docs/reference/configuration.md").match(/^(?:\| `)?PLEXUS_\w+/gm) ?? [];
   const inCode = new Set(sources.flatMap((path) => namesIn(read(path))));
-  inCode.delete("PLEXUS_DEFAULTS"); // the code reads it only to refuse it
   expect(rows.map((row) => row.replace("| `", "")).toSorted()).toEqual([...inCode].toSorted());
 });

@@ -195,8 +195,8 @@ describe("open work", { timeout: 180_000 }, () => {
     for (const { id } of await letters()) await mesh.tasks.deadLetters.discard(id);
     await expectEnded(bank, behind, "third");
     expect(await letters()).toEqual([]);
-    const ids = cases.map(({ id }) => id);
-    expect(bank.requests.filter(({ job, by }) => ids.includes(job) && by !== "first")).toEqual([]);
+    const ids = new Set(cases.map(({ id }) => id));
+    expect(bank.requests.filter(({ job, by }) => ids.has(job) && by !== "first")).toEqual([]);
   });
 
   test("whose repeats are renamed holds its key, and its retry with mended code goes first", async () => {

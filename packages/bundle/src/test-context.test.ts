@@ -259,8 +259,6 @@ describe("the context of an entity's command", () => {
     expect(() => testContext({ entity: Stock, command: "take" })).toThrow("no command");
     // @ts-expect-error a state needs an entity
     expect(() => testContext({ state: {} })).toThrow("no option state");
-    // @ts-expect-error this option has gone
-    expect(() => testContext({ defaults: "0.9" })).toThrow("Delete the line");
     // @ts-expect-error there is no such event
     expect(() => testContext({ entity: Stock }).emitted("taken")).toThrow("no event");
   });

@@ -43,8 +43,6 @@ export async function runCommandLine(args: readonly string[]): Promise<number> {
     running = commandPath(command);
   });
   try {
-    if (args[0] === "balancer")
-      throw new UsageError("There is no command balancer. Use `plexus load`.");
     await program.parseAsync(args, { from: "user" });
     return Number(process.exitCode ?? EXIT.ok); // some commands, such as `demo`, set it
   } catch (error) {

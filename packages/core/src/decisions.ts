@@ -27,4 +27,3 @@ export {
   type Signed,
 } from "./decisions/signatures.ts";
 export { marksOf, updateStanding, weightOf, type Standing } from "./decisions/weights.ts";
-export { assertKnownKeys } from "./roles/resource.ts";

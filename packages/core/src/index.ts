@@ -150,7 +150,6 @@ export {
   readEffectId,
   readName,
   readPart,
-  repeatedName,
   writeName,
   type LoopEffect,
 } from "./effects/record-name.ts";
@@ -473,10 +472,11 @@ export {
   subscriptionRecords,
 } from "./roles/grant.ts";
 export type { Grant, Operation, Right } from "./roles/grant.ts";
+export { assertKnownKeys } from "./base/known-keys.ts";
 export { only, type Only, type TopicPart } from "./roles/resource.ts";
 export { ADMIN, demandRole, isRole, role, type Role, type RoleSpec } from "./roles/role.ts";
 export { teamLinksOf } from "./roles/team-links.ts";
-export { TEAM_RULES, teamGrants, withTeamRights } from "./roles/team-rights.ts";
+export { teamGrants, withTeamRights } from "./roles/team-rights.ts";
 export { lackOfRight, needing, withRight } from "./roles/refusal.ts";
 export { BUDGET_SUBKEY, ONLY_SPENDS, budgetKeys } from "./roles/budgets.ts";
 export { capabilitiesOf, protectionsOf, scopesOf } from "./roles/scopes.ts";

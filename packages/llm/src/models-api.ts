@@ -48,6 +48,12 @@ export interface ModelsOptions {
   readonly log?: Log;
 }
 
+// oxfmt-ignore
+export const MODELS_OPTIONS = Object.keys({
+  fleet: 0, model: 0, groups: 0, routes: 0, budgets: 0, prices: 0, cache: 0, calls: 0, maxTokens: 0,
+  onBudgetAlert: 0, onFailedAttempt: 0, log: 0,
+} satisfies Record<keyof ModelsOptions, 0>);
+
 /** A client for language models, with retries, fallbacks and budgets. Disposing the client records its spending. */
 export interface Models extends AsyncDisposable {
   /** Asks a model for text or tool calls. `route` is an agent's name, a group's name, or `provider/model`. */

@@ -1,6 +1,18 @@
-import { jsonDigest, MeshError, isMeshError, toolBan, currentWork } from "@plexus/core";
+import {
+  assertKnownKeys,
+  jsonDigest,
+  MeshError,
+  isMeshError,
+  toolBan,
+  currentWork,
+} from "@plexus/core";
 import type { z } from "zod";
-import type { Models, ModelsOptions, ObjectOptions } from "./models-api.ts";
+import {
+  MODELS_OPTIONS,
+  type Models,
+  type ModelsOptions,
+  type ObjectOptions,
+} from "./models-api.ts";
 import { interception, namesMcpServers } from "./call-interceptor.ts";
 import { ofFinalAnswers } from "./answers/check.ts";
 import { CheckedRoute } from "./routing/checked-route.ts";
@@ -65,8 +77,7 @@ const ONE_TOKEN = { inputTokens: 1, outputTokens: 1 };
  * ```
  */
 export async function openModels(options: ModelsOptions = {}): Promise<Models> {
-  if ("roles" in options)
-    throw new MeshError("INVALID_CONTRACT", "openModels() has no option roles. Write routes.");
+  assertKnownKeys("openModels()", options, MODELS_OPTIONS);
   const apart = interception.current && {
     fleet: interception.current.fleet,
     budgets: {},

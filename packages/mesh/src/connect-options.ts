@@ -1,5 +1,5 @@
 import { randomInt } from "node:crypto";
-import { MeshError, type Identity as Certified } from "@plexus/core";
+import { MeshError, assertKnownKeys, type Identity as Certified } from "@plexus/core";
 import { quote } from "@plexus/core";
 import { type Duration, type Isolation } from "@plexus/core";
 import { type AccessOptions, type FileOption } from "./transport/connection/options.ts";
@@ -107,11 +107,14 @@ export function streamBytes({ maxBytes }: StreamOptions = {}): number | undefine
   );
 }
 
-/** Throws `INVALID_INPUT` for a program that believes that it can choose an earlier behavior. */
-export function refuseDefaults(options: object): void {
-  const hasOption = Reflect.get(options, "defaults") !== undefined;
-  if (!hasOption && !process.env["PLEXUS_DEFAULTS"]) return;
-  const setting = hasOption ? "The option defaults" : "PLEXUS_DEFAULTS";
-  const text = `${setting} no longer exists: every program gets what "0.9" selected. Delete the line that sets it.`;
-  throw new MeshError("INVALID_INPUT", text);
+// oxfmt-ignore
+const OPTIONS = Object.keys({
+  servers: 0, mesh: 0, name: 0, zone: 0, host: 0, identity: 0, timeout: 0, domain: 0, http: 0,
+  absent: 0, audit: 0, traces: 0, streams: 0, isolated: 0, tasks: 0, maxHops: 0, log: 0, tls: 0,
+  inboxPrefix: 0, user: 0, password: 0, token: 0, creds: 0, nkey: 0, authenticator: 0,
+} satisfies Record<keyof ConnectOptions, 0>);
+
+/** Throws `INVALID_CONTRACT` for an option that `connect` does not have. */
+export function assertKnownOptions(options: ConnectOptions): void {
+  assertKnownKeys("connect()", options, OPTIONS);
 }

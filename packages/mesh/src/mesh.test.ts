@@ -388,10 +388,7 @@ test("a listener that throws harms neither the connection nor the other listener
   expect(await metric(caller, "plexus_bad_messages_total")).toBe(0);
 });
 
-test("a program that still chooses its defaults is told to delete the line", async () => {
+test("an option that connect does not have is refused", async () => {
   const options: object = { defaults: "0.9" };
-  await expect(meshes.join(options)).rejects.toThrow(/^The option defaults .*Delete the line/);
-  onTestFinished(() => void vi.unstubAllEnvs());
-  vi.stubEnv("PLEXUS_DEFAULTS", "0.9");
-  await expect(meshes.join()).rejects.toThrow(/^PLEXUS_DEFAULTS .*Delete the line/);
+  await expect(meshes.join(options)).rejects.toThrow('connect() has no option "defaults".');
 });

@@ -62,7 +62,7 @@ import { assertProtection, onlySpends } from "./runtime/trust.ts";
 import { sessions } from "./session-of.ts";
 import { keepTopics } from "./retention/keep-topics.ts";
 import { Session } from "./session.ts";
-import { refuseDefaults, type ConnectOptions } from "./connect-options.ts";
+import { assertKnownOptions, type ConnectOptions } from "./connect-options.ts";
 import type { SharedState } from "./data/state/shared-state.ts";
 import type {
   NamedEventHandler,
@@ -95,7 +95,7 @@ import { idOfSend } from "./runtime/send-once.ts";
  * ```
  */
 export async function connect(options: ConnectOptions = {}): Promise<Mesh> {
-  refuseDefaults(options);
+  assertKnownOptions(options);
   const replayed: unknown = Reflect.get(globalThis, REPLAY_MESH);
   if (replayed === undefined) return new Mesh(keepTopics(await Session.open(options)));
   if (replayed instanceof Mesh) return (replayed as Replayed).adopt(options);

@@ -61,7 +61,7 @@ describe("plexus deploy render", () => {
     ["scale.target.backlog", scaled, ["--open", "--scaler", "keda"]],
     ["not in the image", one, ["--open", "--context", "elsewhere"]],
     ["holds a login", one, ["--brokers", "nats://a:b@c"]],
-    ["plexus auth init", one, ["--secure", "--dir", project.path("none")]],
+    ["plexus auth init", one, ["--dir", project.path("none")]],
     ["pass --open", one, ["--dir", project.path("none")]],
     ["needs a role for agents.a", one, ["--brokers", "nats://a"]],
     ["holds something other", one, ["--open", "--out", project.folder]],

@@ -16,7 +16,7 @@ async function rendered(template: string) {
   for (const [path, text] of files)
     if (/^(agents\/)?[\w-]+\.ts$|^service\/.*\.json$/.test(path)) project.write(path, text);
   await project.plexus("auth", "init", "mesh.ts");
-  const { chart } = await project.render("--secure", "--release", "shop");
+  const { chart } = await project.render("--release", "shop");
   const all = await project.template(chart, parse(files.get("production/values.yaml")!) as object);
   const compose = parse(files.get("compose.production.yaml")!, { merge: true }) as {
     services: Services;

@@ -5,7 +5,7 @@ import {
   serve,
   type ListAllOptions,
 } from "@plexus/assistant";
-import { assistantContract, encodePayload, escapeKey, mapConcurrently, role } from "@plexus/core";
+import { assistantContract, mapConcurrently, role } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { scriptedModel } from "@plexus/testing";
 import { expect, it } from "vitest";
@@ -84,11 +84,6 @@ it("a filter reads only the forgettable conversations that match, and erasure re
   expect(await revealed()).toEqual(["c0", "c1", "c2", "c5", "c6"]);
   expect(await ids({ feedback: "down", limit: 1 })).toEqual(["c6", "c5", "c2", "c0"]);
   expect(await ids({ feedback: "any", limit: 2 })).toEqual(["c1", "c6", "c5", "c2", "c0"]);
-
-  // The `forget` of 0.4.0 stores this mark, and knows no index.
-  const mark = `$KV.${staff.mesh}-keys~agent~assistant-support.gone.${escapeKey("odd/u5/c5")}`;
-  await (await meshes.nats()).request(mark, Buffer.from(encodePayload(new Uint8Array(8))), PATIENT);
-  await expect.poll(revealed, PATIENT).toEqual(["c0", "c1", "c2", "c6"]);
 }, 180_000);
 
 it("a secured mesh indexes and erases them with the rights that its roles have", async () => {

@@ -179,8 +179,7 @@ it("names the rights that earlier roles lack, and fails only the calls that need
   const ledger = member("ledger", { tools: [book] });
   const [tech, legal] = [member("tech"), member("legal")];
   const sales = member("sales", { handoffs: [tech, legal] });
-  const spec = { protection: "confidential", forgettable: true } as const;
-  const desk = member("desk", { ...spec, tools: [ledger, Depot], handoffs: [sales] });
+  const desk = member("desk", { tools: [ledger, Depot], handoffs: [sales] });
   const { logged, chat } = await site(
     [desk, sales, tech, legal, ledger],
     [
@@ -196,8 +195,6 @@ it("names the rights that earlier roles lack, and fails only the calls that need
     /Role desk lacks .* runs: \[{ assistant: "legal" }\]/,
     /Role tech lacks .* runs: \[{ assistant: "desk" }\]/,
     /Role ledger lacks .* cannot report to assistant desk/,
-    /confidential, but assistant ledger/,
-    /the keys of assistant ledger/,
   ])
     expect(logged).toContainEqual(expect.stringMatching(warning));
 
@@ -235,7 +232,7 @@ it("gives a running team its rights and protection without new credentials", asy
     [released(desk), released(billing)],
   );
   const say = async () => (await chat("c", "ada").send(ask("billing", SECRET)).result).text;
-  expect(await say()).toContain("Role desk may not");
+  expect(await say()).toMatch(/in the clear.*plexus auth role add <file> and plexus auth push/);
   await secured.authority.setRoles([hostOf(desk), hostOf(billing)]);
   await secured.push();
   await expect.poll(say, PATIENT).toContain(SECRET);

@@ -90,8 +90,8 @@ export function fit(
     const lighter = newer.map((one, i) =>
       isUsersOwn(history, start + i) ? one : withoutSomeFiles(one, (f) => dropped.has(f), "size"),
     );
-    const inMessages = tokensOfAll(lighter.flatMap(attachmentsOf), "likely");
-    const most = Math.min(left - tokensOfAll(files, "likely"), room.text + inMessages);
+    const inMessages = tokensOfAll(lighter.flatMap(attachmentsOf));
+    const most = Math.min(left - tokensOfAll(files), room.text + inMessages);
     const shortened = shorten(history, start, lighter, most, room.steady);
     gaps.push(...shortened.gaps);
     [start, newer] = [shortened.start, shortened.messages];

@@ -121,7 +121,7 @@ export async function isCalledOff(
   } catch (error) {
     if (isTransient(error, "NO_AGENT", "AGENT_LOST", "OVERLOADED", "HALTED", "CANCELED"))
       throw error;
-    // A role of an earlier release refuses the inquiry. A stop that waits for this host arrives within the pause.
+    // A role may lack the right to inquire. A stop that waits for this host arrives within the pause.
     return isMeshError(error, "FORGOTTEN") || sleep(2 * RETRY_MS, signal).then(() => false);
   }
 }

@@ -74,7 +74,7 @@ export async function submitFor(
   }
 }
 
-/** Throws `UNAUTHORIZED`. A role from an earlier release only gets one warning, so that its teams keep working. */
+/** Throws `UNAUTHORIZED`. A process whose role derives nothing for its teams only gets one warning. */
 function refuseOrWarn(mesh: Mesh, problem: string): void {
   if (new PartnerRights(mesh).hasTeamRules) throw new MeshError("UNAUTHORIZED", problem);
   const known = warned.get(mesh) ?? new Set<string>();

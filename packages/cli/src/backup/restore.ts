@@ -1,6 +1,6 @@
 import { mayVouch } from "@plexus/core";
 import { openIdentity, restoreMesh, verifyBackup } from "@plexus/mesh/backup";
-import { Option, type Command } from "commander";
+import type { Command } from "commander";
 import { brokerAccess } from "../arguments/broker-access.ts";
 import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { interruptible } from "../terminal/interrupt.ts";
@@ -21,7 +21,6 @@ export function restoreCommand(): Command {
     .argument("<folder>", "what plexus backup has written")
     .option("--check", "only verify the backup; this needs no broker")
     .option("--keep-sessions", "keep the backup's sessions, also those revoked since")
-    .addOption(new Option("--end-sessions", "end all sessions (default)").conflicts("keepSessions"))
     .addHelpText(
       "after",
       "\nStart the mesh's processes afterwards. A restore that was broken off can be repeated. Progress goes to stderr.",

@@ -46,7 +46,7 @@ function noteBudgets(reasons: readonly (string | undefined)[]): void {
   const { length } = reasons.filter((one) => one === "BUDGET_EXCEEDED");
   if (length === 0) return;
   note(
-    `A budget has ended ${plural(length, "dead letter")}. A retried task runs without a limit on calls. The events that this retry causes in a cascade share one fresh budget of calls, so a loop ends again. That needs hosts of 0.8.0 or later.`,
+    `A budget has ended ${plural(length, "dead letter")}. A retried task runs without a limit on calls. The events that this retry causes in a cascade share one fresh budget of calls, so a loop ends again.`,
   );
 }
 

@@ -42,7 +42,6 @@ export function renderCommand(): Command {
     )
     .option("--no-gateway", "leave out the mesh file's gateway")
     .option("--open", "use no roles: every client that reaches the brokers may do everything")
-    .addOption(new Option("--secure", "give each workload its role (default)").conflicts("open"))
     .option("--dir <folder>", "the authority's folder (PLEXUS_AUTH_DIR; default: .plexus/auth)")
     .option("--context <folder>", "the image's working directory here (default: the project)")
     .option("--json", "machine-readable output")

@@ -15,8 +15,7 @@ export interface Login {
 /** The folder for accounts, on each broker's JetStream volume. */
 const ACCOUNTS = "/data/accounts";
 
-const OR_OPEN =
-  "For a mesh without roles, or to upgrade a release that was rendered without --secure, pass --open.";
+const OR_OPEN = "For a mesh without roles, pass --open.";
 
 const login = (deployment: string, role: string): Login => ({
   principal: deployment,

@@ -70,8 +70,8 @@ test("a window with an ambiguous zone or in AWS's form is kept, with a warning",
   expect(stderr.mock.calls.join("")).toMatch(/agents\.a\.scale.*AWS.*\n.*"IST" is ambiguous/);
 });
 
-test("a file that sets defaults is told to delete the line", async () => {
+test("a file with an unknown option is refused", async () => {
   await expect(load(`export default { defaults: "0.9", agents: {} }`)).rejects.toThrow(
-    /defaults: .*Delete the line/,
+    /"defaults"/,
   );
 });

@@ -82,7 +82,6 @@ const name = z
 const schema = z
   .strictObject({
     mesh: name.optional(),
-    defaults: z.never("this option no longer exists. Delete the line.").optional(),
     agents: z.record(
       name,
       z

@@ -8,7 +8,7 @@ const WITHIN_MS = 3_000;
 export async function openWorkChecks(mesh: Mesh): Promise<Check[]> {
   const able = mesh
     .agents()
-    .filter(({ features, collects }) => features !== undefined && !collects);
+    .filter(({ meshVersion, collects }) => meshVersion !== undefined && !collects);
   const oldestFirst = able.toSorted((a, b) => a.startedAt - b.startedAt);
   // A deploy need not change the version, so the newest host speaks for each.
   const newest = new Map(oldestFirst.map((one) => [`${one.agent} ${one.version}`, one]));

@@ -100,15 +100,16 @@ test("a repeat that has gained another name or other ids does not run again", as
   }
 });
 
+const paying = (form: keyof typeof FORMS) => async (effect: Effect) => {
+  for (const item of "ab") await effect(FORMS[form](item), fail);
+  await effect(["pay", "c"], () => "c");
+  return effect(FORMS[form]("d"), (key) => key);
+};
+
 test("the next number goes to no repeat after a call that may have had it", async () => {
-  const after = (form: keyof typeof FORMS) => async (effect: Effect) => {
-    for (const item of "ab") await effect(FORMS[form](item), fail);
-    await effect(["pay", "c"], () => "c");
-    return effect(FORMS[form]("d"), (key) => key);
-  };
   const work = begun(TWO);
-  for (const _ of [1, 2]) await expectDoubt(work, after("strings"));
-  expect(await work.execute(after("keys"))).toBe(readKey(["charge", "d"]).id);
+  for (const _ of [1, 2]) await expectDoubt(work, paying("strings"));
+  expect(await work.execute(paying("keys"))).toBe(readKey(["charge", "d"]).id);
 });
 
 test("two repeated names continue in turns, around an effect that has not ended", async () => {

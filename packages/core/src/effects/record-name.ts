@@ -1,7 +1,7 @@
 // This file writes and reads the stored names of the records of tasks and nodes. Open work of
 // earlier releases has these names, so a change of a form needs a migration.
 
-/** Releases since 0.5.0 hide the records with this prefix from the lists of effects. */
+/** Lists of effects hide the records with this prefix. */
 const FOLLOW_UP = "#follow-up ";
 
 /** The names of the records that a task has at most once. */
@@ -41,7 +41,7 @@ const PREFIXES = {
   update: `${FOLLOW_UP}update `,
   /** The requests of a forwarded handler's finished steps. */
   steps: `${FOLLOW_UP}steps `,
-  /** Sends without an id. Every release takes it for the copy of a result, and so for no effect. */
+  /** Sends without an id. The name is that of the copy of a result, and so of no effect. */
   keptSends: `${FOLLOW_UP}result 0 @sent-`,
   /** Releases up to 0.9.0 have counted sends here, and no execution depends on that. */
   sendCounts: `${FOLLOW_UP}result 0 @sends-`,
@@ -156,11 +156,6 @@ export function numberedId(id: string, number: number): string {
 export function readNumbered(stored: string): { readonly id: string; readonly number: number } {
   const [, id = stored, number = 1] = /^(.*)#(\d+)$/s.exec(stored) ?? [];
   return { id, number: Number(number) };
-}
-
-/** The string name that a record or its reservation repeats, as `charge#2` does. */
-export function repeatedName(stored: string): string | undefined {
-  return /^(?:#reserved )?([^#@]+)#\d+$/.exec(stored)?.[1];
 }
 
 /** Ends the names of the records of a group's events with `from <= index < to`. */

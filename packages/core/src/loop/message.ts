@@ -57,7 +57,7 @@ const counted = new WeakMap<PromptMessage, number>();
 export function messageTokens(message: PromptMessage): number {
   let tokens = counted.get(message);
   if (tokens === undefined) {
-    const attached = tokensOfAll(attachmentsOf(message), "likely");
+    const attached = tokensOfAll(attachmentsOf(message));
     const native = message.role === "assistant" && message.native;
     const content = contentOf(message) + (native ? JSON.stringify(native.content) : "");
     tokens = Math.ceil(Buffer.byteLength(content) / 4) + 4 + attached;

@@ -1,4 +1,5 @@
 import { truncateMiddle } from "../base/truncate.ts";
+import { assertKnownKeys } from "../base/known-keys.ts";
 import { MeshError, quote } from "../base/errors.ts";
 import { acceptable } from "./call-ids.ts";
 import { bare, type PromptMessage, type Summary } from "./message.ts";
@@ -207,7 +208,7 @@ export function checkPromptOptions({ summary, maxTools = 20 }: PromptOptions): v
   if (summary === undefined) return;
   if (typeof summary?.maxTokens !== "number" || !(summary.maxTokens >= 100))
     throw invalid(`summary is { maxTokens }, with 100 or more, not ${quote(summary)}.`);
-  if ("role" in summary) throw invalid("summary has no option role. Write route.");
+  assertKnownKeys("summary", summary, ["maxTokens", "route", "onSummary"]);
 }
 
 /** Prepends extra texts to the user message at index `at`. If there is no such message, appends them to the system prompt. */

@@ -125,7 +125,7 @@ export function outputText({ output }: ToolOutput): string {
 
 function tokensOf(result: ToolOutput): number {
   const text = Math.ceil(Buffer.byteLength(outputText(result)) / BYTES_PER_TOKEN);
-  return text + tokensOfAll(result.attachments, "likely");
+  return text + tokensOfAll(result.attachments);
 }
 
 /** Cuts a result to `room` tokens: keeps the attachments that fit, and the beginning and the end of the text. */
@@ -142,7 +142,7 @@ function cut(result: ToolOutput, room: number): ToolOutput {
     } else
       notes.push(`[Not shown, as it is too large for your context: ${describeAttachment(one)}]`);
   }
-  const text = cutBytes(bytes, room - tokensOfAll(attachments, "likely"), resultGap);
+  const text = cutBytes(bytes, room - tokensOfAll(attachments), resultGap);
   return { ...result, output: [text, ...notes].join("\n"), attachments };
 }
 

@@ -6,15 +6,15 @@ import { referenceOf } from "./file-reference.ts";
 export interface AttachmentTokens {
   /** The likely count. Used for the context window, for rate limits, and when a provider reports no usage. */
   readonly likely: number;
-  /** The tokens that a budget reserves for audio, video or text. For images and PDFs, only hosts of earlier releases read this value. */
-  readonly most: number;
+  /** The tokens that a budget reserves for a file. For an image it depends on the model. */
+  readonly most?: number;
 }
 
 // Anthropic counts width × height / 750 and scales down to 1,600 tokens, or to 4,784 for its newest models. Gemini counts 258 a tile,
 // or 1,120 an image. OpenAI counts 170 a tile of 512 pixels, or up to 2.46 a patch of 32.
 const PIXELS_PER_TOKEN = 750;
-const SMALL_IMAGE = { likely: 258, most: 1_120 };
-const LARGE_IMAGE = { likely: 1_600, most: 4_800 };
+const SMALL_IMAGE = 258;
+const LARGE_IMAGE = 1_600;
 // Tokens per PDF page. Providers read a page as text and as an image, and Anthropic counts 1,500 to 3,000 tokens for the text alone.
 const PAGE = { likely: 2_000, most: 4_600 };
 // Gemini counts 32 tokens a second of sound and about 300 of video. OpenAI counts 10, at up to 16 times the price of text.
@@ -63,12 +63,9 @@ export function attachmentTokens(attachment: Attachment): AttachmentTokens {
   return tokens;
 }
 
-/** Sums the estimated tokens of several attachments. */
-export function tokensOfAll(
-  list: readonly Attachment[] = [],
-  which: keyof AttachmentTokens,
-): number {
-  return list.reduce((sum, one) => sum + attachmentTokens(one)[which], 0);
+/** Sums the likely tokens of several attachments. */
+export function tokensOfAll(list: readonly Attachment[] = []): number {
+  return list.reduce((sum, one) => sum + attachmentTokens(one).likely, 0);
 }
 
 function measure(attachment: Attachment): AttachmentTokens {
@@ -89,16 +86,13 @@ function measure(attachment: Attachment): AttachmentTokens {
   return times(extentOf(attachment).pages ?? Math.ceil(bytes.length / BYTES_PER_PAGE), PAGE);
 }
 
-function times(count: number, { likely, most }: AttachmentTokens): AttachmentTokens {
+function times(count: number, { likely, most }: Required<AttachmentTokens>): AttachmentTokens {
   return { likely: Math.ceil(count * likely), most: Math.ceil(count * most) };
 }
 
 function ofImage(size: Size | undefined): AttachmentTokens {
   const tokens = size ? Math.ceil((size.width * size.height) / PIXELS_PER_TOKEN) : Infinity;
-  return {
-    likely: Math.max(SMALL_IMAGE.likely, Math.min(tokens, LARGE_IMAGE.likely)),
-    most: Math.max(SMALL_IMAGE.most, Math.min(tokens * 2, LARGE_IMAGE.most)),
-  };
+  return { likely: Math.max(SMALL_IMAGE, Math.min(tokens, LARGE_IMAGE)) };
 }
 
 /** Reads the width and height from the header of a PNG, GIF, WebP or JPEG. */

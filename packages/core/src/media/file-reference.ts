@@ -5,7 +5,7 @@ export interface FileReference {
   /** A digest that distinguishes the file from other files at that position. */
   readonly digest: string;
   readonly bytes: number;
-  readonly tokens: { readonly likely: number; readonly most: number };
+  readonly tokens: { readonly likely: number; readonly most?: number };
 }
 
 /** Returns an attachment's reference, or undefined if the attachment has its `data` or a `url`. */

@@ -1,7 +1,8 @@
 import { quote } from "../base/errors.ts";
+import { assertKnownKeys } from "../base/known-keys.ts";
 import { escapeKey, unescapeKey } from "../base/token.ts";
 import { MODEL_BUCKETS, type Grant } from "./grant.ts";
-import { assertKnownKeys, invalid } from "./resource.ts";
+import { invalid } from "./resource.ts";
 
 /** Lets a role use models, but not set or release budgets. */
 export interface ModelsRight {

@@ -1,4 +1,5 @@
 import { didYouMean } from "../base/closest.ts";
+import { assertKnownKeys } from "../base/known-keys.ts";
 import { toMs, type Duration } from "../base/duration.ts";
 import { MeshError, quote } from "../base/errors.ts";
 import { token } from "../base/token.ts";
@@ -199,14 +200,6 @@ function bucketOf(reference: BucketReference): Resource {
     ...(ttl !== undefined && { ttlMs: toMs(ttl) }),
     ...(maxBytes !== undefined && { maxBytes }),
   };
-}
-
-/** Throws `INVALID_CONTRACT` for a misspelt key. */
-export function assertKnownKeys(of: string, value: object, known: readonly string[]): void {
-  const key = Object.keys(value).find((one) => !known.includes(one));
-  if (key === undefined) return;
-  const advice = didYouMean(key, known) || ` It takes ${known.join(", ")}.`;
-  throw invalid(`${of} has no option ${quote(key)}.${advice}`);
 }
 
 export function invalid(text: string): MeshError {

@@ -1,5 +1,6 @@
 import { forgettableOf, type Forgettable } from "../contracts/forgettable.ts";
 import { didYouMean } from "../base/closest.ts";
+import { assertKnownKeys } from "../base/known-keys.ts";
 import { quote } from "../base/errors.ts";
 import { isToken, token } from "../base/token.ts";
 import type { Agent } from "../contracts/agent.ts";
@@ -26,7 +27,6 @@ import {
   type Right,
 } from "./grant.ts";
 import {
-  assertKnownKeys,
   invalid,
   resourceOf,
   type AssistantReference,

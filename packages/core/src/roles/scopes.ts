@@ -14,7 +14,6 @@ import {
   type Right,
 } from "./grant.ts";
 import { ADMIN, demandRole, type Role } from "./role.ts";
-import { TEAM_RULES } from "./team-rights.ts";
 
 type Scopes = Record<string, ScopeAccess>;
 
@@ -76,7 +75,7 @@ function lettersOf(grant: Grant): [string, ScopeAccess][] {
 }
 
 /** Returns marker scopes, which have no encryption key. They tell a process the limits of its role that the broker cannot enforce. */
-function limitsOf({ grants, team }: Role): string[] {
+function limitsOf({ grants }: Role): string[] {
   const onTasks = grants.filter(reachesTasks);
   const whole = new Set(onTasks.filter(({ strict }) => !strict).map(({ name }) => name));
   const capabilities = onTasks
@@ -86,7 +85,7 @@ function limitsOf({ grants, team }: Role): string[] {
     ({ right, kind, name }) => right === "writes" && kind === "bucket" && name === "budgets",
   );
   const onlySpends = onBudgets.length > 0 && onBudgets.every(({ budgets }) => budgets);
-  return [...capabilities, ...(onlySpends ? [ONLY_SPENDS] : []), ...(team ? [TEAM_RULES] : [])];
+  return [...capabilities, ...(onlySpends ? [ONLY_SPENDS] : [])];
 }
 
 /** The capabilities to which a role with these scopes is limited, by agent. An agent without such a limit is absent. */

@@ -2,9 +2,6 @@ import { stronger } from "../contracts/protection.ts";
 import type { Grant, Resource } from "./grant.ts";
 import type { TeamLink } from "./team-links.ts";
 
-/** A marker scope. It tells a process that its role includes the rights and protection derived from its assistants' dependencies. */
-export const TEAM_RULES = "only:protected-partners";
-
 /** The fields of a role from which the rights for its assistants' dependencies are derived. */
 interface TeamRole {
   readonly grants: readonly Grant[];

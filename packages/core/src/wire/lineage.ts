@@ -20,11 +20,11 @@ export interface Lineage {
   readonly tenant?: string | undefined;
   /** How many handlers of the chain have waited for a model or appended to a journal. */
   readonly rounds?: number | undefined;
-  /** @internal Set from the first listener on. Releases before 0.7.0 do not pass it on. */
+  /** @internal Set from the first listener on. */
   readonly cascade?: Cascade | undefined;
-  /** @internal Releases before 0.10.0 do not pass it on. */
+  /** @internal */
   readonly loop?: Loop | undefined;
-  /** @internal Set from a task's call or command on. Releases before 0.10.0 do not pass it on. */
+  /** @internal Set from a task's call or command on. */
   readonly payer?: Payer | undefined;
 }
 
@@ -47,7 +47,7 @@ export interface Account {
   readonly tokens?: number | undefined;
   /** Subject of the process that counts the messages: the one that handles the request. */
   readonly counter?: string | undefined;
-  /** @internal Set if the broker keeps the count. Releases before 0.7.0 ask `counter` instead. */
+  /** @internal Set if the broker keeps the count, in place of `counter`. */
   readonly stored?: readonly [agent: string, key: string] | undefined;
   /** @internal Set in the calls that work repeats after a wait: who counts them, under which id. */
   readonly repeat?: readonly [counter: string, id: string] | undefined;
@@ -303,5 +303,5 @@ function readName(name: unknown): string {
 export function hasCountedCalls(heritage: Heritage | undefined): boolean {
   if (typeof heritage !== "object") return false;
   const accounts = readLineage(heritage).limits?.accounts ?? [];
-  return accounts.some(({ calls, counter }) => calls !== undefined && counter !== undefined);
+  return accounts.some(({ calls, counter, stored }) => calls !== undefined && (counter ?? stored));
 }

@@ -53,7 +53,7 @@ export function usedTwice([name]: EffectKey): MeshError {
   return new MeshError("INVALID_CONTRACT", text, { retryable: false });
 }
 
-/** An encrypted answer has a key of its own, so that 0.9.0 never takes it for the answer. */
+/** An encrypted answer has a key of its own, which tells it from one that is recorded in the clear. */
 const encryptedKey = (key: EffectKey): EffectKey => [...key, "encrypted"];
 
 /** Gives the calls of one round their keys, by which a later round finds their records. */
@@ -70,7 +70,6 @@ export class RecordedCalls {
   readonly #groups = new Map<string, SendGroup<SendEntry>>();
   #earlier: Promise<Set<string>> | undefined;
   #hasPaid = false;
-  #hasEarlierHost: boolean | undefined;
 
   constructor(round: Round) {
     this.#round = round;
@@ -127,15 +126,10 @@ export class RecordedCalls {
     }
   }
 
-  /** False while a host of 0.9.0 may continue the work, because it would make the call again. */
+  /** False if the answer was recorded in the clear, before it became confidential. */
   async #encrypts(key: EffectKey): Promise<boolean> {
-    const { mesh, agent } = this.#round.execution.host;
     const earlier = await this.#earlierIds();
-    if (earlier.has(readKey(encryptedKey(key)).id)) return true;
-    this.#hasEarlierHost ??= mesh!.agents
-      .list(agent)
-      .some(({ features }) => features?.includes("exact-effects") === false);
-    return !this.#hasEarlierHost && !earlier.has(readKey(key).id);
+    return earlier.has(readKey(encryptedKey(key)).id) || !earlier.has(readKey(key).id);
   }
 
   /** The ids of the records of earlier rounds and executions. */

@@ -40,7 +40,8 @@ export class ModelGroups {
       ...given,
       groups: given.groups ? resolveGroups(given.groups, env) : environmentGroups(env),
     };
-    const llm = await openModels({ ...options, cache: options.cache || {}, fleet: mesh });
+    const { wait: _, cache, ...settings } = options;
+    const llm = await openModels({ ...settings, cache: cache || {}, fleet: mesh });
     for (const group of Object.keys(options.groups)) {
       if (llm.quote(group, { inputTokens: 1, outputTokens: 1 }).usd === undefined)
         mesh.log.warn(

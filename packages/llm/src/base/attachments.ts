@@ -86,7 +86,7 @@ export const countAttached = summingMessages((message: Message) => Number(hasAtt
 
 /** The tokens that the attachments of a request are likely to add to its input. */
 export const attachedTokens = summingMessages((message: Message) =>
-  tokensOfAll(attachmentsOf(message), "likely"),
+  tokensOfAll(attachmentsOf(message)),
 );
 
 /** Removes the bytes of a message's attachments. A user's message gets one line of text for each attachment. */

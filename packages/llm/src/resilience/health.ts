@@ -37,7 +37,7 @@ const STATES: Record<BreakerState, number> = { closed: 0, "half-open": 1, open: 
 const MAX_COOL_MS = 3_600_000;
 /** Replaces a pause that an operator has lifted. A missing key could be a bucket that was lost. */
 const LIFTED = 0;
-/** Added to the whole ms of an outage's pause, because earlier releases read only a number. */
+/** Added to the whole ms of a pause, to mark that of an outage. */
 const OF_OUTAGE = 0.5;
 /** A lock is stored among the cool-downs, under its deployment's key with this suffix. So it pauses no other process. */
 const LOCK = /-locked-\w+$/;

@@ -8,7 +8,7 @@ let holders = 0;
 
 /**
  * Suffix of the id of a process whose role may spend from budgets but not set them. Broker permissions cannot match part of a subject
- * token, so its record's key has the budget's name as a separate token. Earlier releases never treat such a process as dead.
+ * token, so its record's key has the budget's name as a separate token.
  */
 const SPENDER = "s";
 

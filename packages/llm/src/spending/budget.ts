@@ -30,7 +30,7 @@ export interface BudgetRecord {
   readonly assumed?: Readonly<Record<string, Amount>>;
   /** The highest threshold that has raised an alert, as a fraction of the limit. */
   readonly alerted: number;
-  /** Set for a daily or monthly budget. Earlier releases preserve this field when they change the record. */
+  /** Set for a daily or monthly budget. */
   readonly period?: BudgetPeriod;
 }
 

@@ -18,7 +18,7 @@ import {
 interface Levels {
   readonly requests: number;
   readonly tokens: number;
-  /** Bounds a batch, which may overdraw the bucket of tokens. Releases before 0.7.0 drop it. */
+  /** Bounds a batch, which may overdraw the bucket of tokens. */
   readonly window?: TokenWindow;
 }
 

@@ -3,7 +3,7 @@
 
 /**
  * The tokens of the calls that have started within one second, and how many of these calls still
- * run, which 0.7.0 drops. Its age is negative until that second ends.
+ * run. Its age is negative until that second ends.
  */
 type Slot = readonly [id: number, ageMs: number, tokens: number, running?: number];
 

@@ -58,8 +58,8 @@ test("summary.route chooses who writes the summary, and role or roles is refused
     { groups, roles: routes },
     { maxTokens, role: "writer" },
   ];
-  await expect(models.open(options)).rejects.toThrow("no option roles. Write routes.");
-  await expect(both.run("desk", ask, { summary })).rejects.toThrow("no option role. Write route.");
+  await expect(models.open(options)).rejects.toThrow('has no option "roles"');
+  await expect(both.run("desk", ask, { summary })).rejects.toThrow('has no option "role"');
 });
 
 describe("a summary", () => {

@@ -9,7 +9,7 @@ import {
   type Canary,
 } from "@plexus/core";
 import { keep, operatorName } from "../runtime/halts/requests.ts";
-import { followsShare, isShare } from "../runtime/canaries.ts";
+import { isShare } from "../runtime/canaries.ts";
 import type { CanaryOrder } from "../runtime/halts.ts";
 import { validateLabel } from "../base/locality.ts";
 import type { Session } from "../session.ts";
@@ -106,7 +106,7 @@ export class MeshCanaries {
     const all = this.#session.directory.instancesOf(canary.agent);
     const instances = all.filter(({ info }) => info.version === canary.version).length;
     const ignored =
-      all.some(({ info }) => info.collects && !followsShare(info)) &&
+      all.some(({ info }) => info.ignoresShare) &&
       `The share of ${canary.agent} has no effect: entities ignore it.`;
     return { ...canary, instances, others: all.length - instances, ...(ignored && { ignored }) };
   }

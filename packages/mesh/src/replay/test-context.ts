@@ -23,7 +23,6 @@ import type { z } from "zod";
 import type { EmitOptions } from "../base/context.ts";
 import type { Logger } from "../base/log.ts";
 import { explain } from "../base/schema-issues.ts";
-import { refuseDefaults } from "../connect-options.ts";
 import { commandFailure } from "../durable/entities/command-context.ts";
 import type { HandledEvent, ListenerContext } from "../messaging/calls/listener-context.ts";
 import { assertEmittable } from "../messaging/topics/emitted-events.ts";
@@ -112,7 +111,6 @@ export function testContext(options?: TestContextOptions): TestContext;
 export function testContext(
   options: TestContextOptions | TestEntityOptions = {},
 ): TestContext | TestEntityContext {
-  refuseDefaults(options);
   const known = [...SHARED_OPTIONS, ...("entity" in options ? ENTITY_OPTIONS : TASK_OPTIONS)];
   const unknown = Object.keys(options).find((option) => !known.includes(option));
   if (unknown !== undefined) refuse(`has no option ${unknown}.${didYouMean(unknown, known)}`);

@@ -19,11 +19,6 @@ export type Sides = readonly [others: readonly Peer[], canary: readonly Peer[]];
 export const isShare = (value: unknown): value is number =>
   typeof value === "number" && value >= 0 && value <= 1;
 
-/** False for the host of an entity, which ignores a canary's share. */
-export function followsShare({ features }: InstanceInfo): boolean {
-  return features?.includes("canary-share") === true;
-}
-
 /**
  * Determines each agent's canary version and its share from the registry alone, so that all processes agree. An operator's order applies
  * while its version has instances. Otherwise the canary is the highest version whose instances request a share.
@@ -64,7 +59,7 @@ export class Canaries {
   weigh(owners: readonly InstanceInfo[], partitions: number): readonly RingMember[] {
     const members = owners.map(({ instance: id, weight, version }) => ({ id, weight, version }));
     const canary = owners[0] && this.of(owners[0].agent);
-    return canary && owners.every(followsShare)
+    return canary && !owners.some(({ ignoresShare }) => ignoresShare)
       ? canaryWeights(members, canary, partitions)
       : members;
   }

@@ -1,5 +1,4 @@
 import { BoundedMap, peakEwma, type Located, type MeshError, type Locality } from "@plexus/core";
-import type { HostFeature } from "../base/host-features.ts";
 import type { Obstacle } from "../transport/permissions/active-refusals.ts";
 import type { CapabilityBreakers } from "./capability-breakers.ts";
 
@@ -34,14 +33,14 @@ export interface InstanceInfo {
   readonly place?: Locality;
   /** The share of the agent's work that the instance requests for its version, from 0 to 1. */
   readonly canary?: number;
+  /** @internal Set for the host of an entity, which follows no canary's share. */
+  readonly ignoresShare?: true;
   readonly pid: number;
   /** When the instance started, in milliseconds since the epoch. */
   readonly startedAt: number;
   /** Base URL of the process's /metrics, /livez and /readyz, if it serves them. */
   readonly http?: string;
-  /** The stored forms and requests that the instance understands. A host without Plexus announces none. */
-  readonly features?: readonly HostFeature[];
-  /** @internal The version of the mesh that the instance writes. Releases before 0.11.0 state none. */
+  /** @internal The version of the mesh that the instance writes. Releases before 0.11.0 and hosts without Plexus state none. */
   readonly meshVersion?: number;
   /** Set if the instance obeys `plexus halt`. A host without Plexus does not. */
   readonly obeysHalts?: true;
@@ -67,7 +66,7 @@ export interface InstanceInfo {
 
 /** False for a host that speaks the wire format without Plexus. */
 export function runsPlexus({ info }: Peer): boolean {
-  return info.features !== undefined;
+  return info.meshVersion !== undefined;
 }
 
 /** The client id of the process that hosts an instance. */

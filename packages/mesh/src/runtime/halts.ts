@@ -56,7 +56,7 @@ export interface Orders {
   readonly canaries: readonly CanaryOrder[];
   /** The newest stops. Absent if a release before 0.7.0 has written the orders. */
   readonly stops?: readonly CascadeStop[] | undefined;
-  /** The loops that may go on until `limit` returns. A release before 0.10.0 drops this list. */
+  /** The loops that may go on until `limit` returns. */
   readonly continued?: readonly { readonly loop: string; readonly limit: number }[] | undefined;
 }
 

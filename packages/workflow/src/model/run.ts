@@ -28,9 +28,6 @@ export interface WaitOrigin {
     /** The duration of a sleep. */
     readonly ms?: number | undefined;
   };
-  /** The effect whose result led to the wait. Only a host of 0.9.0 reads these two. */
-  readonly cause: string | number;
-  readonly after?: string;
   /** Releases up to 0.9.0 set these three for a wait beside other branches. */
   readonly parallel?: true;
   readonly branch?: string;

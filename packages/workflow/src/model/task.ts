@@ -29,7 +29,7 @@ export function undoNext(run: RunState): boolean {
   return true;
 }
 
-/** The name of the placeholder compensation that waits for interrupted nodes to end. Earlier releases show it in their error. */
+/** The name of the placeholder compensation that waits for interrupted nodes to end. */
 export const STOPPED = "(stopped)";
 
 /** True if the task is the placeholder compensation that waits for stopped nodes. */

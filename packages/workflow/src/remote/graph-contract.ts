@@ -31,9 +31,9 @@ interface Waits {
   readonly inOutage?: boolean | undefined;
   /** Set if the sender waits by itself while the run pauses between attempts. The owner then replies at once, with `pauseMs`. */
   readonly pauses?: true;
-  /** Set if the sender needs neither the run's output nor its interrupts. Hosts of 0.9.0 send them anyway. */
+  /** Set if the sender needs neither the run's output nor its interrupts. */
   readonly statusOnly?: true;
-  /** The owner may leave these items out of the output. Hosts of 0.9.0 send them anyway. */
+  /** The owner may leave these items out of the output. */
   readonly held?: readonly HeldList[];
   readonly durability?: DurabilityMode;
   readonly watcher?: Watcher;
@@ -91,8 +91,8 @@ export interface RunStatusReply {
   readonly output?: unknown;
   readonly interrupts: readonly Interrupt[];
   /** Set if the output and interrupts are too large for a message. The caller reads them from the thread's records. */
-  readonly large?: true | undefined;
-  /** The result without the items that the sender holds. `large` is set too, for a caller of 0.9.0 that shares the reply. */
+  readonly large?: true;
+  /** The result without the items that the sender holds. */
   readonly shortened?: {
     readonly output: Record<string, unknown>;
     readonly interrupts: readonly Interrupt[];

@@ -316,7 +316,7 @@ export class GraphOwner implements ThreadKeeper {
     const large = { ...about, interrupts: [], large: true } as const;
     const cut = held && withoutHeld(output, held);
     const reply = cut
-      ? { ...large, shortened: { ...cut, interrupts } }
+      ? { ...about, interrupts: [], shortened: { ...cut, interrupts } }
       : { ...about, output, interrupts };
     const bytes = encodePayload(reply).length;
     const isLong = cut !== undefined || bytes >= MIN_LIST_BYTES;

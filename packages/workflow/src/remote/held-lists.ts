@@ -60,7 +60,7 @@ export class HeldLists {
       if (!found.every((one) => one !== undefined)) continue;
       for (const { key, bytes } of found)
         output[key] = (decodeCopy(bytes) as unknown[]).concat(output[key]);
-      return { ...reply, large: undefined, output, interrupts };
+      return { ...reply, output, interrupts };
     }
   }
 }

@@ -108,7 +108,7 @@ export class Answers {
     return this.#waiting(what, origin, found, found.recorded?.has ?? old);
   }
 
-  /** Finds the answer to a question. A named question's answer is stored among the effects, where earlier releases look for it. */
+  /** Finds the answer to a question. A named question's answer is stored among the effects. */
   findQuestion(question: unknown, options: QuestionOptions): Waiting {
     const { name } = options;
     const key = keyOption(options.key);
@@ -171,16 +171,13 @@ export class Answers {
     const accepts = ({ has }: RecordedWait) =>
       typeof has !== "number" || fits(this.#known(has).answer);
     const found = recorded ? { recorded } : this.#keyed.adopt(key, what, kinds, accepts);
-    return this.#waiting(what, { key, cause: "" }, found, found.recorded?.has);
+    return this.#waiting(what, { key }, found, found.recorded?.has);
   }
 
   /** The origin of a wait without a key that the running code calls. */
   #origin(ms?: number): Origin {
-    const { waker } = this.effects;
     const within = this.effects.enclosing()?.id;
     return {
-      cause: waker ?? "",
-      ...(waker !== undefined && { after: waker }),
       ...(within !== undefined && { within }),
       ...(!this.#keyed.isCounted && { once: true }),
       ...(this.#keyed.hasEffectFailed && { afterFailure: { ms } }),

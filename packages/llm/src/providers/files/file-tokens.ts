@@ -99,7 +99,7 @@ export function fileTokens(
     const { size, pages } = extentOf(file);
     if (file.mediaType.startsWith("image/")) return picture(size, detail);
     if (file.mediaType === "application/pdf") return page * (pages ?? mostPages(file));
-    return attachmentTokens(file).most;
+    return attachmentTokens(file).most!;
   };
   const summing = (detailOf: (file: Attachment, message: Message) => string | undefined) =>
     summingMessages((message: Message) =>

@@ -1,4 +1,5 @@
-import { MeshError, ignoring, isMeshError, onAbort, raceSignal, toMeshError } from "@plexus/core";
+import { MeshError, isMeshError, onAbort, raceSignal, toMeshError } from "@plexus/core";
+import { outdatedRights } from "../../transport/permissions/denial.ts";
 import { assertCanFollow } from "./context.ts";
 import type { Entry } from "../state/bucket.ts";
 import { outlivesToken, type Election, type Leadership } from "../leases/election.ts";
@@ -57,8 +58,7 @@ export class BucketProjection extends RunningProjection implements Projection<un
     await assertCanFollow(this.spec.journals, this.#key);
     const target = await lastSequence(this.#services, this.#source);
     await this.#compactions.encryptStored(this.#key);
-    // With the permissions of an earlier release, the next compaction encrypts the snapshot.
-    await this.#compactions.encryptStored(`b${this.#key.slice(1)}`).catch(ignoring("UNAUTHORIZED"));
+    await this.#compactions.encryptStored(`b${this.#key.slice(1)}`).catch(outdatedRights);
     const there = await this.#compactions.get<ProjectionRecord>(this.#key);
     if (there?.value === undefined) await this.#reset();
     this.#report = new ProgressReport(target, onProgress);

@@ -20,8 +20,6 @@ export interface Later {
   readonly last: readonly number[];
   /** The reason why there may be more. */
   readonly problem?: string | undefined;
-  /** Tells an inbox of 0.9.0 that the count includes the events that `where` hides. */
-  readonly ignoresWhere?: true;
 }
 
 /** The later events of a key that are known so far. With `rest`, the topic may have more. */
@@ -139,5 +137,5 @@ function heldKeys(position: Position | undefined, allEvents: string): Map<number
 
 function summary(sequences: readonly number[], problem: string | undefined): Later {
   const last = sequences.slice(-SHOWN);
-  return { count: sequences.length, last, ignoresWhere: true, ...(problem && { problem }) };
+  return { count: sequences.length, last, ...(problem && { problem }) };
 }

@@ -24,7 +24,7 @@ import {
   type Position,
 } from "./position.ts";
 import { Retries } from "./retries.ts";
-import { allHostsConfirm, type ListenerSubscription } from "./subscription.ts";
+import type { ListenerSubscription } from "./subscription.ts";
 import { TaskDriver } from "./task-driver.ts";
 import type { Step } from "./task-machine.ts";
 import { confirm, mayBeUnconfirmed, unconfirm } from "./unconfirmed-tasks.ts";
@@ -203,7 +203,7 @@ export class Dispatcher {
     const isNew = (key: number) => position.keys.get(key)!.events[0]! > this.#recheckUpTo;
     if (![...batch.keys()].every((key) => isNew(key) && mayBeUnconfirmed(position, key)))
       return false;
-    return this.#log.takesSingleTasks && allHostsConfirm(this.#subscription);
+    return this.#log.takesSingleTasks;
   }
 
   #apply(change: Change): void {

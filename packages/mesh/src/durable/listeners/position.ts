@@ -82,8 +82,7 @@ export interface OpenKey {
 }
 
 /**
- * One stored change of a position. A key is a hash, because the log is not encrypted. Release 0.5.0 reads the same log, passes over
- * `skip`, `dropped` and `copy`, and keeps the fields that it does not know. So only `add`, `task`, `end` and `rewind` may change a key's events.
+ * One stored change of a position. A key is a hash, because the log is not encrypted.
  */
 export type Change =
   | readonly ["begin", Progress]

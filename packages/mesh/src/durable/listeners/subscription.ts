@@ -73,12 +73,6 @@ export function announcements({ tasks, contract, capability, on }: ListenerSubsc
   return hosts.map(({ info }) => info.listens![capability]!);
 }
 
-/** False while a host is alive that knows nothing of unconfirmed tasks, such as one of release 0.9.0. */
-export function allHostsConfirm({ tasks, contract, capability }: ListenerSubscription) {
-  const hosts = tasks.runtime.directory.candidates(contract.name, capability);
-  return hosts.every(({ info }) => info.features?.includes("unconfirmed-tasks"));
-}
-
 /** The agent and the capability of a listener's name. Undefined for the name of a named subscription. */
 export function listenerNamed(name = ""): { agent: string; capability: string } | undefined {
   const [agent = "", capability] = name.split(".");

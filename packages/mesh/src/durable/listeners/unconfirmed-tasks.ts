@@ -6,11 +6,8 @@ import type { Change, Position } from "./position.ts";
  * last. Until a later entry confirms the task, a reader cannot tell from the log whether it exists.
  * It looks for the task in the queue, and then for its receipt (`tasks/receipts.ts`).
  *
- * Release 0.9.0 knows nothing of this, so the entry says it in changes that are safe there too:
- * - The key lists its event twice. When the task has ended or is missing, that release queues it
- *   again, and the host runs it unless it has a result.
- * - A request to skip no event marks the key. That release stores the request's removal before it
- *   reads the queue, so the broker refuses a task that is still on its way.
+ * The entry marks such a task in two changes: its key lists the event twice, and a request to skip
+ * no event names the task.
  */
 
 /** True if a key's task can be stored as unconfirmed. No event may wait behind it. */

@@ -23,7 +23,7 @@ export type { Dependent, Note } from "./note.ts";
 
 export const QUESTION_BUCKET = "+questions";
 const RULES = "rules";
-/** Lists the shards with a question whose task had ended before. 0.9.0 reads it as a shard whose records belong to no question. */
+/** Lists the shards with a question whose task had ended before. */
 const LATE = "late";
 /** The bucket has at most 256 shards and those two entries. */
 const ENTRIES = 258;

@@ -96,15 +96,14 @@ export class ScheduleElections {
         NO_WORK.run(() => this.#stand(agent)),
       ); // leave the scope of any handler that has set the schedule
     }
-    const changes = [...this.#elections].map(async ([agent, election]) => {
-      if (!wanted(agent)) {
-        this.#elections.delete(agent);
-        this.#runtime.link.refusals.obstacles.release(election);
-        await election.resign();
-      } else if (!scheduled.includes(agent)) await this.announce(agent); // an older release's halt erases `scheduled`
+    const resigning = [...this.#elections].map(async ([agent, election]) => {
+      if (wanted(agent)) return;
+      this.#elections.delete(agent);
+      this.#runtime.link.refusals.obstacles.release(election);
+      await election.resign();
     });
-    await Promise.all(changes).catch((err: unknown) =>
-      log.warn({ err }, "schedules are not announced"),
+    await Promise.all(resigning).catch((err: unknown) =>
+      log.warn({ err }, "an election for schedules is not left"),
     );
   }
 }

@@ -108,9 +108,7 @@ export class ScheduleStore {
 
   /** Replaces a record with compare-and-set. Rejects with `CONFLICT` if another process has written it first. */
   async replace({ key, revision }: Stored, record: ScheduleRecord | undefined): Promise<Stored> {
-    // Wrap a schedule with a large input to hide it from earlier releases, which would fire it without its input.
-    const value =
-      record && Uint8Array.from(encodePayload(record.reference ? { large: record } : record));
+    const value = record && Uint8Array.from(encodePayload(record));
     return { key, record, revision: await this.#values.write(key, value, { revision }) };
   }
 
@@ -123,7 +121,7 @@ function decoded({ key, revision, removed, value }: StoredValue): Stored {
   if (removed) return { key, revision, record: undefined };
   const record = ifReadable(() => {
     const outer = decodePayload(Buffer.from(value)) as ScheduleRecord | { large: ScheduleRecord };
-    const read = "large" in outer ? outer.large : outer;
+    const read = "large" in outer ? outer.large : outer; // up to 0.10.0, for a large input
     // Reject a record that targets another agent than its key names: the writer had permission only for the key's agent.
     return keyOf(read) === key && read.when && Array.isArray(read.history) ? read : undefined;
   });

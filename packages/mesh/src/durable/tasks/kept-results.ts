@@ -109,7 +109,7 @@ async function lookUp(child: Child, waiter: AwaitedResults, node: RunningStep | 
 
 function toKeep(child: Child, result: Envelope, isOpen = false): AwaitedResult {
   const { id, services, submission } = child;
-  // Hosts of earlier releases take a placeholder with such ids for no result.
+  // A placeholder has ids of its own, so that the result can be stored beside it.
   const named = (one: string) => (isOpen ? noteId("open", one) : one);
   return {
     ids: submission && submission.id !== id ? [named(id), named(submission.id)] : [named(id)],

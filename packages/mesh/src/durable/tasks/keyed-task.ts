@@ -110,7 +110,7 @@ function ownerOf(tenant = DEFAULT_TENANT): string {
   return tenant === DEFAULT_TENANT ? "-" : hash("sha256", tenant, "base64url").slice(0, 22);
 }
 
-/** Formats the `Plexus-Input` header. Earlier releases compare only its first two parts. */
+/** Formats the `Plexus-Input` header. */
 export function inputHeader(fingerprint: string | undefined, tenant: string | undefined): string {
   const [given, made = given] = (fingerprint ?? "").split(".");
   return `${given}.${made}.${ownerOf(tenant)}`;

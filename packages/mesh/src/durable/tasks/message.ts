@@ -132,7 +132,7 @@ export type TaskNotification = "started" | "reassigned" | "progress" | "retried"
  */
 export const UNRECORDED = "unrecorded";
 
-/** The name of the event that says that a handler waits for a person. Older releases ignore it. */
+/** The name of the event that says that a handler waits for a person. */
 export const ASKED = "asked";
 
 /** The name of the event that tells a dispatcher of a task that is set aside. */

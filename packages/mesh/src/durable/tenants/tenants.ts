@@ -154,7 +154,7 @@ export class Tenants {
     this.#endedMs[job] = nowMs() + furtherMs;
   }
 
-  /** Finds the tasks that nobody has announced: those that have become due, are older than this host, or come from an earlier release. */
+  /** Finds the tasks that nobody has announced: those that have become due, or are older than this host. */
   async #scan(led: readonly string[]): Promise<number> {
     const { services, agent } = this.#worker;
     const { state } = await sharedInfo(services.js, services.store.tasks);

@@ -187,8 +187,8 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
   }
 
   /**
-   * Rejects with `FENCED` if a new owner has closed this former owner's log, or has written its own records, as earlier releases do without
-   * asking. Reads that log before the records, because a later former owner's messages may follow the closing message.
+   * Rejects with `FENCED` if a new owner has closed this former owner's log, or has written its own records.
+   * Reads that log before the records, because a later former owner's messages may follow the closing message.
    */
   async #check(): Promise<void> {
     const { position } = this.#holder;

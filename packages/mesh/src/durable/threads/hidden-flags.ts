@@ -13,7 +13,7 @@ import { unlessForgotten } from "../../runtime/personal-keys.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { personalChain, personalOf, personalPlace } from "./personal-postings.ts";
 import { encodeBlock, readBlock, type Posting } from "./postings.ts";
-import { readThreadMessage, recordsSuffix, type ThreadMessage } from "./record.ts";
+import { recordsSuffix, type ThreadMessage } from "./record.ts";
 
 /** A posting that is not stored yet. */
 export type PendingPosting = Omit<Posting, "flags"> & {
@@ -88,16 +88,6 @@ export class HiddenFlags {
       one.posting.flags = one.keyId ? usualFlags : flags;
       if (one.keyId && flags & ~usualFlags) await this.#storePersonal(one, one.keyId, flags, ends);
     }
-  }
-
-  /** Erases the postings of a forgotten thread, which the `forget` of an earlier release does not know. */
-  async forget(token: string): Promise<void> {
-    const { host, entity } = this.#owner;
-    const last = await this.#last(
-      host.services.runtime.subjects.logOf(entity).slice(0, -1) + token,
-    );
-    const keyId = last && keyIdIn(readThreadMessage(last));
-    if (keyId) await this.#erase(keyId);
   }
 
   /** Returns undefined if the thread is unreadable. Its posting then matches every filter, so that lists report the fault. */

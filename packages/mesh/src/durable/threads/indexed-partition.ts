@@ -17,7 +17,6 @@ export class IndexedPartition extends ThreadPartition {
 
   protected override async begin(): Promise<void> {
     await super.begin();
-    this.onForgotten(this.gone, (token) => this.#indexer.forget(token));
     void this.#indexer.run(this.gone);
   }
 

@@ -73,11 +73,6 @@ export class ThreadIndexer {
     }),
   );
 
-  /** Removes a forgotten thread from the index. */
-  forget(token: string): void {
-    this.#hidden.forget(token).catch((err: unknown) => this.#failed(err));
-  }
-
   #failed(err: unknown): void {
     const { log, entity } = this.#owner;
     logBackgroundFailure(log, { err, entity }, "the index for lists is not updated");

@@ -137,7 +137,7 @@ export function executorOf(
 /** The subject suffix of a partition's thread table. No escaped thread name can equal it. */
 export const TABLE = "=o.t";
 
-/** The subject suffix of a partition's delayed commands. Earlier releases ignore it. */
+/** The subject suffix of a partition's delayed commands. */
 export const DELAYED = "=o.w";
 
 /** Splits records into groups that each fit into one message of at most `maxPayload` bytes. */

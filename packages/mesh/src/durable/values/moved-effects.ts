@@ -13,7 +13,6 @@ const PAGE = 256;
 
 /**
  * Moves a task's records to the end of their stream, so that one purge can delete all older ones.
- * They move one after the other, because hosts of earlier releases rely on the stream's order.
  * @param end the stream's last sequence
  */
 export async function moveEffects(

@@ -65,7 +65,7 @@ export class Sweeper {
   async #sweep(): Promise<void> {
     const { runtime, store } = this.#services;
     const { link, log } = runtime;
-    // Expect refusals: roles of earlier releases may not read the object store, and some hosts may not read schedules.
+    // Expect refusals: some hosts may not read the object store or the schedules.
     const expected = [
       `${link.api}.STREAM.INFO.${store.objects.stream}`,
       `${link.api}.STREAM.PURGE.${store.effects}`,

@@ -33,18 +33,6 @@ export interface GroupPart {
 
 type Handle = (input: unknown, part?: GroupPart) => Promise<WorkOutcome>;
 
-/** Splits a task's records by the calls of its handler, and leaves out those that succeeded. */
-export function openParts<Named extends { readonly name: string }>(
-  records: readonly Named[],
-): Named[][] {
-  const parts = Map.groupBy(records, ({ name }) => readPart(name).suffix);
-  return [...parts.values()]
-    .map((part) => part.map((one) => ({ ...one, name: readPart(one.name).name })))
-    .filter(
-      (part) => !part.some(({ name }) => name === RECORDS.outbox || name === RECORDS.handled),
-    );
-}
-
 /** Calls the handler for a group, in parts if it is retried and too large. */
 export async function handleGroup(run: GatedRun, handle: Handle): Promise<WorkOutcome> {
   const events = run.input as unknown[];

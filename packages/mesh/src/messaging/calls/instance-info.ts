@@ -1,6 +1,5 @@
 import { MeshError, parseShare, quote, type Agent } from "@plexus/core";
 import { fromEnvironment, wrongVariable } from "../../base/environment.ts";
-import { HOST_FEATURES } from "../../base/host-features.ts";
 import { isShare } from "../../runtime/canaries.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import { isolationInfo } from "../../runtime/isolation.ts";
@@ -28,11 +27,11 @@ export function ownerCanaryInfo(
   { log }: Runtime,
   agent: string,
   hasThreads: boolean,
-): Pick<InstanceInfo, "canary" | "features"> {
+): Pick<InstanceInfo, "canary" | "ignoresShare"> {
   if (hasThreads) return canaryInfo({});
   if (fromEnvironment("PLEXUS_CANARY") !== undefined)
     log.warn({ agent }, `PLEXUS_CANARY has no effect on ${agent}: entities have no canaries.`);
-  return { features: HOST_FEATURES.filter((one) => one !== "canary-share") };
+  return { ignoresShare: true };
 }
 
 /** Makes the registry record of a new instance. Throws `INVALID_CONTRACT` for options out of range. */
@@ -67,7 +66,6 @@ export function instanceInfo(
     ...(runtime.places && { place: runtime.places.here }),
     pid: process.pid,
     startedAt: Date.now(),
-    features: HOST_FEATURES,
     meshVersion: MESH_VERSION,
     obeysHalts: true,
     obeysPauses: true,

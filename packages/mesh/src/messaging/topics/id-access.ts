@@ -6,7 +6,7 @@ import { ifAllowed } from "../../runtime/if-allowed.ts";
 
 const REFUSED_MS = 600_000; // the broker logs each refusal, so the next attempt waits this long
 
-/** Uses the stream of stated ids, which the broker refuses to the roles of 0.9.0. */
+/** Uses the stream of stated ids, which hand-written permissions or a limit may refuse. */
 export class IdAccess {
   readonly store: IdStore;
   readonly #services: { readonly runtime: Runtime };

@@ -188,9 +188,9 @@ function heritageIn(header: string): Heritage {
 function onlyLimits(packed: Uint8Array): Uint8Array {
   const { hops, trail, limits, rounds = 0, cascade, loop } = readLineage(packed);
   const accounts = (limits?.accounts ?? []).map((one) =>
-    COUNTER.test(one.counter ?? "") && !one.repeat
+    (one.counter === undefined || COUNTER.test(one.counter)) && !one.repeat
       ? one
-      : Object.assign(one, { counter: undefined, repeat: undefined }),
+      : Object.assign(one, { counter: undefined, stored: undefined, repeat: undefined }),
   );
   const restricting = limits && { ...limits, accounts };
   return packLineage({ hops, trail, rounds, cascade, loop, limits: restricting });

@@ -1,6 +1,7 @@
 import { MeshError, isMeshError } from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
 import { newId } from "../../runtime/runtime.ts";
+import { outdatedRights } from "../../transport/permissions/denial.ts";
 import type {
   BrokerApi,
   ConsumerConfig,
@@ -69,16 +70,12 @@ export async function finishRewind(js: BrokerApi, plan: ConsumerInfo): Promise<v
   const { [STARTS]: starts, [REWINDS]: subscription, ...kept } = plan.config.metadata!;
   const metadata = { ...kept, [SUBSCRIPTION]: subscription! };
   const rewound = { ...metadata, [REWOUND]: kept[EPOCH]! };
-  /** Resolves with false if the broker refuses. The epoch changes first, because a member reads it when an event comes again. */
+  /** Resolves with false if only a new consumer can start there. The epoch changes first, because a member reads it when an event comes again. */
   const reset = async ({ name, config }: ConsumerInfo, seq: number): Promise<boolean> => {
     if (seq < (config.opt_start_seq ?? Infinity) || config.pause_until !== plan.config.pause_until)
       return false;
     await putConsumer(js, "update", stream, { ...config, metadata });
-    // Credentials of 0.4.0 allow only the replacement.
-    if (
-      !(await js.api(`CONSUMER.RESET.${stream}.${name}`, { seq }).catch(ignoring("UNAUTHORIZED")))
-    )
-      return false;
+    await js.api(`CONSUMER.RESET.${stream}.${name}`, { seq }).catch(outdatedRights);
     await putConsumer(js, "update", stream, { ...config, metadata: rewound });
     return true;
   };

@@ -254,11 +254,11 @@ export class MessageChains implements Chains {
     return {
       hops: hops === undefined ? undefined : hops - 1,
       until,
-      accounts: accounts.map((one) =>
-        one.counter
-          ? one
-          : { ...one, counter: this.tally.subject, stored: storedCountOf(one, scope) },
-      ),
+      accounts: accounts.map((one) => {
+        if (one.counter ?? one.stored) return one;
+        const stored = storedCountOf(one, scope);
+        return stored ? { ...one, stored } : { ...one, counter: this.tally.subject };
+      }),
     };
   }
 
@@ -328,8 +328,12 @@ function payerOf({ execution, agent, id }: Scope, { cascade, payer }: Lineage): 
 }
 
 /** True if a budget limits calls and names the process that counts them. The root request's own budget names none yet. */
-function isCounted(account: Account): account is Account & { calls: number; counter: string } {
-  return account.calls !== undefined && account.counter !== undefined && !account.retry;
+function isCounted(account: Account): account is Account & { calls: number } {
+  return (
+    account.calls !== undefined &&
+    (account.counter ?? account.stored) !== undefined &&
+    !account.retry
+  );
 }
 
 const NOTHING_SPECIAL: Sending = {};

@@ -26,7 +26,7 @@ const MAX_COUNTS = 100_000;
 /** Charges a count in an agent's streams, and resolves with the total that the messages need. */
 export type StoredCounts = (agent: string, charge: Charge | Expense) => Promise<number>;
 
-type CallBudget = Account & { calls: number; counter: string };
+type CallBudget = Account & { calls: number };
 
 /** The place at the broker for a count that a task begins. Each attempt has its own. */
 export function storedCountOf({ id, calls }: Account, scope: Scope): Account["stored"] {
@@ -72,12 +72,12 @@ export class MessageCounter {
     const own = agentOfTask(work.request);
     const total = await (stored
       ? this.#addStored(stored[0], { key: stored[1], calls, messages })
-      : this.#addInMemory(id, counter, messages));
+      : this.#addInMemory(id, counter!, messages));
     const isOfTool = work.request instanceof StoredRequest;
     if (total !== undefined || (own === undefined && !isOfTool)) return total;
     // A deploy must not fail accepted work, so a task begins a second count in its own streams,
     // and the tool of a turn or a job begins one in its process.
-    const key = keyOf(`${id} ${counter}`);
+    const key = keyOf(`${id} ${counter ?? stored!.join(" ")}`);
     const anew = await (own === undefined
       ? this.#addInMemory(key, this.subject, messages)
       : this.#stored(own, { key, calls, messages }));
@@ -134,7 +134,7 @@ export class MessageCounter {
   }
 
   async #addInMemory(account: string, subject: string, messages: number) {
-    // The counters of all releases take one message at a time, and answer in order.
+    // A counter takes one message at a time, and answers in order.
     const counting = Array.from({ length: messages }, () => this.#addAt(account, subject));
     return (await Promise.all(counting)).at(-1);
   }

@@ -49,7 +49,6 @@ export function parseInfo({
       key === registryKey(info) &&
       Array.isArray(info.capabilities) &&
       info.capabilities.every((name) => typeof name === "string") &&
-      Array.isArray(info.features ?? []) &&
       Array.isArray(info.repeatable ?? []) &&
       info.weight > 0;
     return valid ? info : undefined;

@@ -33,7 +33,7 @@ interface Command {
   readonly input: string;
 }
 
-/** Ends the `input` of a read whose answer is encrypted, so that 0.9.0 never returns that. */
+/** Ends the `input` of a read whose answer is encrypted. */
 const ENCRYPTED = " encrypted";
 
 interface Read extends Command {

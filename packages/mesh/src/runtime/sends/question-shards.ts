@@ -1,6 +1,6 @@
 /**
  * The header that lists the inbox's shards with a task's questions. Only the host that has executed
- * the task passes it on, so the list is gone when any other process, or 0.9.0, queues the task again.
+ * the task passes it on, so the list is gone when any other process queues the task again.
  */
 export const SHARDS = "Plexus-Shards";
 

@@ -51,7 +51,7 @@ function fromRow(row: readonly unknown[]): LedgerState {
  * header of records that are written anyway, so it costs no write of its own.
  */
 export class TaskLedger {
-  /** Has a header of its own, because 0.9.0 would pass it on in this one without adding to it. */
+  /** Has a header of its own, which only a host that knows all of them passes on. */
   readonly shards = new QuestionShards();
   #state: LedgerState = {};
   readonly #sent = new Map<string, Sent>();

@@ -210,7 +210,7 @@ test("a damaged or incomplete backup is refused before the broker is changed", a
     ["it has no backup.json", (path) => rm(join(path, "backup.json"))],
     ["backup.json is damaged", (path) => truncate(join(path, "backup.json"), 99)],
     ["backup.json is damaged", edit("backup.json", (text) => text.replace("workqueue", "limits"))],
-    ["a newer Plexus", edit("backup.json", (text) => text.replace('"format": 1', '"format": 4'))],
+    ["a newer Plexus", edit("backup.json", (text) => text.replace('"format": 3', '"format": 4'))],
     [`${file} is missing`, (path) => rm(join(path, file))],
     [`${file} has 20 bytes in place of`, (path) => truncate(join(path, file), 20)],
     [`${file} is damaged`, edit(file, (text) => `?${text.slice(1)}`)],

@@ -15,7 +15,7 @@ import { z } from "zod";
 import { newerVersionIn } from "../streams/mesh-version.ts";
 
 const MANIFEST = "backup.json";
-/** The newest format that this release restores. See {@link formatOf}. */
+/** The format that this release writes, and the newest that it restores. */
 const FORMAT = 3;
 
 const isObject = (value: unknown): boolean => typeof value === "object" && value !== null;
@@ -107,8 +107,7 @@ export class NewFolder {
   }
 
   async finish(backup: Manifest): Promise<void> {
-    const format = formatOf(backup);
-    const whole = { format, sha256: hash("sha256", JSON.stringify(backup)), backup };
+    const whole = { format: FORMAT, sha256: hash("sha256", JSON.stringify(backup)), backup };
     await this.#write(MANIFEST, (write) => write(Buffer.from(JSON.stringify(whole, null, 2))));
     await using folder = await open(this.#path);
     await folder.sync();
@@ -135,12 +134,6 @@ export class NewFolder {
     await handle.sync();
     return { file, bytes, sha256: digest.digest("hex") };
   }
-}
-
-/** The lowest format that fits, so that earlier releases restore a backup if they can do all of it. */
-function formatOf({ streams }: Manifest): number {
-  if (streams.some(({ consumers }) => consumers?.length)) return 3;
-  return streams.some(({ end }) => end !== undefined) ? 2 : 1;
 }
 
 export function partsOf({ snapshot, tails }: SavedStream): Part[] {

@@ -1,5 +1,5 @@
 import { PermissionViolationError } from "@nats-io/transport-node";
-import { MeshError, lackOfRight, ofOperation } from "@plexus/core";
+import { MeshError, isMeshError, lackOfRight, ofOperation } from "@plexus/core";
 import {
   rightToKey,
   rightToStream,
@@ -102,6 +102,18 @@ export function beyondRole(
       ? `${what} No right of a role covers ${subject} here: use an admin's credentials, or check the mesh's name.`
       : unprovisioned(stream, role, mesh);
   return new MeshError("UNAUTHORIZED", text, { cause, details });
+}
+
+/** Rethrows an error of a request that every role with the caller's right may make today. */
+export function outdatedRights(error: unknown): never {
+  if (!isMeshError(error, "UNAUTHORIZED")) throw error;
+  const { role, external, permit } = Object(error.details) as Record<string, string | undefined>;
+  if (role === undefined) throw error;
+  const remedy = external
+    ? `Give the broker's user the subjects of plexus auth permissions ${role}.`
+    : "As an admin, run plexus auth push.";
+  const text = `The permissions of role ${role} lack ${permit}, as those of an earlier release do. ${remedy}`;
+  throw new MeshError("UNAUTHORIZED", text, { cause: error, details: error.details });
 }
 
 /** The message for a missing stream. It also names a right, since a role that may inspect can reach a stream that it has no right to. */

@@ -22,7 +22,7 @@ export const FULL_SHARE = 0.9;
 const KEEP = "plexus-keep";
 const DEADLINE = "plexus-deadline";
 const MAKES_ROOM = "plexus-makes-room";
-/** The max age of a topic without a deadline: 100 years. Release 0.9.0 fails on a topic with 0. */
+/** The max age of a topic without a deadline: 100 years. */
 const NEVER_MS = 36_500 * 86_400_000;
 
 /**

@@ -8,6 +8,7 @@ import {
   token,
   type DecideOptions,
   type Voter,
+  assertKnownKeys,
 } from "@plexus/core";
 import {
   JUDGE,
@@ -16,7 +17,6 @@ import {
   SIGNER,
   TIE_RULES,
   VOTING_RULES,
-  assertKnownKeys,
   isBareKey,
   takesLists,
   type Motion,

@@ -1,5 +1,5 @@
 import {
-  TEAM_RULES,
+  ADMIN,
   allowedUntil,
   escapeKey,
   keyBucket,
@@ -40,10 +40,10 @@ export class PartnerRights {
     return this.#runtime.link.refusals.role?.name;
   }
 
-  /** Whether the agents that an assistant uses inherit its protection. False without an identity, or for a role of an earlier release. */
+  /** Whether the agents that an assistant uses inherit its protection. False for an admin, and without an identity. */
   get hasTeamRules(): boolean {
     const { trust } = sessionOf(this.#mesh);
-    return trust?.directory.roles[trust.principal.role]?.[TEAM_RULES] !== undefined;
+    return trust !== undefined && trust.principal.role !== ADMIN.name;
   }
 
   /** The protection that the messages and records of an agent or entity get on this mesh. */

@@ -2,7 +2,7 @@ import { ADMIN, demandRole, token, type Isolation, type Role } from "@plexus/cor
 import { inDomain } from "../../transport/permissions/permissions.ts";
 import { isolationFrom } from "../../runtime/isolation.ts";
 import { AllowedSubjects } from "./allowed-subjects.ts";
-import { permit, permitIds, permitScans, permitSnapshot, join } from "./rights.ts";
+import { permit, join } from "./rights.ts";
 
 /** Where a role is used, and by which process. */
 export interface RoleScope {
@@ -43,12 +43,7 @@ export function permissionsOf(role: Role, scope: RoleScope): RolePermissions {
   const allow = new AllowedSubjects(token("Mesh name", mesh), isolationFrom(isolated), principal);
   if (role.name === ADMIN.name) return { publish: [">"], subscribe: [">"] };
   join(allow, principal);
-  for (const grant of role.grants) {
-    permit(allow, grant);
-    permitScans(allow, grant);
-    permitIds(allow, grant);
-    permitSnapshot(allow, grant);
-  }
+  for (const grant of role.grants) permit(allow, grant);
   // Allow both forms of each subject, because the domain's own server strips the domain before it checks permissions.
   const published = [...allow.published].flatMap((subject) => [subject, inDomain(subject, domain)]);
   return {

@@ -41,6 +41,10 @@ export function permit(allow: AllowedSubjects, grant: Grant): void {
   // In the shared streams, a right to an entity's dead letters would reach the tasks of all agents.
   if (grant.letters && allow.subjectsOf(grant.name).root === allow.mesh) return;
   RULES[grant.right](allow, grant);
+  permitScans(allow, grant);
+  permitIds(allow, grant);
+  // A projection encrypts a snapshot that is stored in the clear.
+  if (grant.right === "follows") allow.bucket("journals", followerKey("b", grant));
   const records = subscriptionRecords(grant);
   if (records) keepRecords(allow, records.name, "tasks", "effects");
   const letters = failedWorkRecords(grant);
@@ -229,27 +233,19 @@ function readTasks(allow: AllowedSubjects, { name }: Grant): void {
   allow.subscribe(`${root}.ctl.task.cancel`);
 }
 
-/**
- * Lets a search read the headers of results, which only a consumer delivers without the outputs.
- * A search works without this, so `checkRole` accepts a broker with the permissions of 0.6.0.
- */
-export function permitScans(allow: AllowedSubjects, { right, kind, name, letters }: Grant): void {
+/** Lets a search read the headers of results, which only a consumer delivers without the outputs. */
+function permitScans(allow: AllowedSubjects, { right, kind, name, letters }: Grant): void {
   if (kind !== "agent" || letters) return;
   const { root, stream } = allow.subjectsOf(name);
   if (right === "reads" || right === "deadLetters") allow.consume(stream("results"), `${root}.>`);
 }
 
-/** Lets a publisher or an entity's host record stated ids. Both work without this, as in 0.9.0. */
-export function permitIds(allow: AllowedSubjects, grant: Grant): void {
+/** Lets a publisher or an entity's host record stated ids. */
+function permitIds(allow: AllowedSubjects, grant: Grant): void {
   const hostsEntity = grant.right === "hosts" && grant.kind === "entity";
   if (!hostsEntity && (grant.right !== "publishes" || !grant.durable)) return;
   for (const verb of ["STREAM.INFO", "STREAM.MSG.GET"]) allow.request(verb, `${allow.mesh}-ids`);
   allow.publish(`${allow.mesh}.id.${hostsEntity ? "=" : ""}${oneToken(grant)}.*`);
-}
-
-/** Lets a projection encrypt a snapshot that is stored in the clear. It works without this, as in 0.10.0. */
-export function permitSnapshot(allow: AllowedSubjects, grant: Grant): void {
-  if (grant.right === "follows") allow.bucket("journals", followerKey("b", grant));
 }
 
 function followerKey(prefix: "f" | "p" | "b", { kind, name, follower }: Grant): string {

@@ -23,7 +23,7 @@ const Record = z.object({
 /** The stored record of a session. */
 export type SessionRecord = z.output<typeof Record>;
 
-/** The tombstone of a revoked session, kept until its slot is reused. Earlier releases see an empty slot. */
+/** The tombstone of a revoked session, kept until its slot is reused. */
 const Revoked = z.object({ revoked: z.string() });
 
 /** The fields of a session that are stored with work that outlives it. */

@@ -1,0 +1,12 @@
+import { expect, test } from "vitest";
+import { beyondRole, outdatedRights } from "./denial.ts";
+
+const denial = { operation: "publish", subject: "$JS.API.CONSUMER.RESET.plexus-evt-a.b" } as const;
+
+test.each([
+  [false, "run plexus auth push"],
+  [true, "plexus auth permissions ops"],
+])("outdated permissions name the command that renews them (external: %s)", (external, command) => {
+  const refusal = beyondRole(denial, { name: "ops", mesh: "plexus", external });
+  expect(() => outdatedRights(refusal)).toThrow(command);
+});
