@@ -1,4 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { topic } from "@plexus/core";
+import type { TaskContext } from "@plexus/mesh";
+import { z } from "zod";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { keyHold, DEFAULT_LIMITS } from "../../../packages/mesh/src/base/drain-limits.ts";
 import { fired, useMeshes } from "../../support/mesh.ts";
@@ -43,6 +46,24 @@ test("a drain waits for a running effect, which the next host does not repeat", 
     await vi.waitUntil(() => done.size === 2, PATIENTLY);
     expect(paid.toSorted()).toEqual([1, 2]);
   });
+  expect(failures).toEqual({});
+});
+
+test("a drain returns a task that emits after its last effect", async () => {
+  scaled(DEFAULT_LIMITS, { workMs: 200 });
+  const Sent = topic("sent", { schema: z.number(), durable: true });
+  const failures = await failingKinds(
+    async (kind) => {
+      const startedMs = performance.now();
+      const handler: Handler = async (piece, context) => {
+        await context.effect("pay", () => sleep(1_500));
+        (context as TaskContext).emit(Sent, piece);
+      };
+      await deploy(kind, handler, handler);
+      expect(performance.now() - startedMs).toBeLessThan(PATIENTLY.timeout);
+    },
+    ["task", "listener"],
+  );
   expect(failures).toEqual({});
 });
 

@@ -125,6 +125,7 @@ class CommandRun {
   readonly #execution: InFlight;
   /** The context of the latest call of the handler, with its events and their state. */
   #folded: CommandContext | undefined;
+  #left: MeshError | undefined;
 
   constructor(context: ExecutionContext, active: ActiveKey, arrived: Arrived, execution: InFlight) {
     this.context = context;
@@ -133,21 +134,26 @@ class CommandRun {
     this.#execution = execution;
   }
 
-  /** True once a move of the partition or a halt has canceled the command. */
   get hasLeft(): boolean {
-    const { canceled } = this.#execution;
-    return isMoved(canceled) || isMeshError(canceled, "HALTED");
+    return this.#leftFor !== undefined;
   }
 
   throwIfLeft(): void {
-    const { canceled } = this.#execution;
-    if (!this.hasLeft) return;
-    this.handover = isMoved(canceled) ? "drain_timeout" : "halted";
-    throw canceled;
+    const reason = this.#leftFor;
+    if (reason === undefined) return;
+    this.handover = isMoved(reason) ? "drain_timeout" : "halted";
+    throw reason;
   }
 
-  cancel(reason: MeshError): void {
+  leave(reason: MeshError): void {
+    this.#left ??= reason;
     this.#execution.cancel(reason);
+  }
+
+  /** Set once a move of the partition or a halt has canceled the command. */
+  get #leftFor(): MeshError | undefined {
+    const { canceled } = this.#execution;
+    return isMoved(canceled) || isMeshError(canceled, "HALTED") ? canceled : this.#left;
   }
 
   /** Rejects only if the handler was stopped by a loss of ownership or by a halt. */

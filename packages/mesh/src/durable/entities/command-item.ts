@@ -62,7 +62,7 @@ interface Run {
   readonly hasLeft: boolean;
   handle(scope: Scope, call: CallHandler): WorkOutcome | Promise<WorkOutcome>;
   record(outcome: WorkOutcome): Outcome | Promise<Outcome>;
-  cancel(reason: MeshError): void;
+  leave(reason: MeshError): void;
   throwIfLeft(): void;
 }
 
@@ -232,7 +232,7 @@ export class CommandItem implements WorkItem<Outcome | undefined> {
   }
 
   leave(reason: MeshError): void {
-    this.#run.cancel(reason);
+    this.#run.leave(reason);
   }
 
   /** Keeps a doubtful command first in its key's order, until an operator decides. */

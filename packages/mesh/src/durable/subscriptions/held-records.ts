@@ -82,13 +82,14 @@ export class HeldRecords implements WorkRecords {
     this.history = [failure];
     this.#isRecalled = true;
     if (!isNews || !this.#work.isStored) return undefined;
+    const isOver = () => this.history.length === 0 || this.attempt > next.attempt;
     const store = async (): Promise<void> => {
-      if (!(await this.#records.open())) return;
+      if (!(await this.#records.open()) || isOver()) return;
       this.#effects.pin();
       const note = { sequence: this.#work.sequence, returned: 0, history: [failure] };
       await this.#records.note(await this.#effects.work.id(), note);
     };
-    const patience = { unneeded: () => this.history[0] !== failure || this.#work.hasEnded() };
+    const patience = { unneeded: () => isOver() || this.#work.hasEnded() };
     this.#noted = Promise.resolve(this.#noted)
       .then(() => this.#records.services.retryUntilDecided(store, patience))
       .catch((err: unknown) => this.#log(err, "the next attempt is not stored"));

@@ -190,6 +190,12 @@ export class TaskRun implements AskingRun, GatedRun, HandledTask, HeldRun, WorkI
     return this.execution?.scope.receiving === true;
   }
 
+  /** True before the handler, between the parts of a group, and after the handler's own end. */
+  get isOutsideHandler(): boolean {
+    const { execution } = this;
+    return !execution?.handling || (execution.hasOutcome && !execution.scope.canceled);
+  }
+
   cancel(reason: MeshError): void {
     this.canceled ??= reason;
     if (!this.#began) this.permit?.end();

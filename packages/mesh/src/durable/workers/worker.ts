@@ -326,7 +326,12 @@ export class TaskWorker implements RunOwner {
     for (const { ownership, room } of this.runs.values())
       if (room?.pending) ownership.handBack(reason, "stopped");
     const stopWatching = handBackWaiting(this.runs, reason);
-    await this.executor.drain(reason, this.#host.drainLimits, this.#whenIdle());
+    const [{ drainLimits }, idle] = [this.#host, this.#whenIdle()];
+    const drained = this.executor.drain(reason, drainLimits, idle);
+    await settledWithin(idle, drainLimits.workMs);
+    for (const { isOutsideHandler, ownership } of this.runs.values())
+      if (isOutsideHandler && !ownership.gate.underway) ownership.handBack(reason, "drain_timeout");
+    await drained;
     stopWatching();
     for (const run of this.runs.values()) run.ownership.handBack(reason, "drain_timeout");
     await settledWithin(this.#whenIdle(), HAND_BACK_MS);
@@ -358,12 +363,12 @@ export class TaskWorker implements RunOwner {
       .catch((error: unknown) => runtime.log.warn({ err: error }, "tasks cannot be fetched"));
   }
 
-  /** Stops fetching halted capabilities, and returns their tasks that have not begun. Fetches resumed capabilities again. */
+  /** Stops fetching halted capabilities, and returns their tasks whose handler is not running. Fetches resumed capabilities again. */
   obeyHalts(): void {
     const { halts } = this.services.runtime;
-    for (const { execution, name, room, ownership } of this.runs.values()) {
+    for (const { isOutsideHandler, name, room, ownership } of this.runs.values()) {
       const isHeld = room?.pending && halts.holdsTasks(this.agent, name);
-      if (isHeld || (execution === undefined && halts.stop(this.agent, name)))
+      if (isHeld || (isOutsideHandler && halts.stop(this.agent, name)))
         ownership.handBack(new MeshError("HALTED", "The task may not begin now."), "halted");
     }
     void this.refresh().catch(() => undefined);

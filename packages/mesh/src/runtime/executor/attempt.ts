@@ -41,6 +41,7 @@ export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<E
   #execution: Execution | undefined;
   /** The error with which an operator's stop has ended the work. */
   #stop: MeshError | undefined;
+  #ending: Promise<unknown> | undefined;
   #leaving: Promise<void> | undefined;
   #hasLeft = false;
 
@@ -143,13 +144,14 @@ export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<E
   }
 
   /** Calls `interrupt` as soon as that wastes no model call and no running effect. */
-  handOn(interrupt: (cause: LeaveCause) => void): void {
+  handOn(reason: MeshError, interrupt: (cause: LeaveCause) => void): void {
     const { gate, scope } = this.handler!;
     if (gate.underway === 0) return scope.receiving ? undefined : interrupt("drain_timeout");
     gate.close(() => {
       if (gate.underway > 0) return;
-      if (gate.held > 0) interrupt("stopped");
-      else setTimeout(interrupt, LAST_STEP_MS, "drain_timeout").unref();
+      if (gate.held === 0) setTimeout(interrupt, LAST_STEP_MS, "drain_timeout").unref();
+      else if (this.handler) interrupt("stopped");
+      else if (!this.released) this.leave(reason, "stopped"); // a task's outbox passes the gate too
     });
   }
 
@@ -167,9 +169,7 @@ export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<E
     execution.scope.cancel(reason);
     execution.gate.refuse(reason);
     const leave = async (): Promise<void> => {
-      const { handling } = execution;
-      const isHeld = this.item.holdsKey && holdMs > 0;
-      const hasEnded = !isHeld || (await settledWithin(Promise.allSettled([handling]), holdMs));
+      const hasEnded = !this.item.holdsKey || holdMs === 0 || (await this.#hold(execution, holdMs));
       await execution.keepResults(undefined, KEEP_MS);
       if (this.released) return;
       if (!hasEnded) log.warn(fields, `${title} ignores its signal, and now loses its key`);
@@ -185,11 +185,18 @@ export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<E
     this.permit?.end();
   }
 
+  /** Resolves with false if the canceled handler still runs after `ms`. A drain ends a hold without a limit. */
+  #hold({ handling }: Execution, ms: number): Promise<boolean> {
+    if (ms === Infinity) return this.#ending!.then(() => true);
+    return settledWithin(Promise.allSettled([handling]), ms);
+  }
+
   async #supervise(execution: Execution, ending: Promise<WorkOutcome>): Promise<WorkOutcome> {
     const { name, owner } = this.#kind;
     // A task's slot measures the handler instead, so that its waits do not count.
     const ended = execution.task ? undefined : this.#runtime.metrics.work.running(name, owner);
     this.handler = execution;
+    this.#ending = ending;
     let outcome = await ending;
     // A handler may return early because of its signal, so its success no longer counts.
     if (this.#leaving) {

@@ -1,6 +1,5 @@
 import {
   ChurnSet,
-  MAX_TIMER_MS,
   concludeAttempt,
   runAttempt,
   settledWithin,
@@ -97,7 +96,8 @@ export class Executor<Item extends WorkItem<End>, End = void> {
       return attempt.interrupt(reason, cause, holdMs);
     };
     if (effectsMs > workMs && reached()) {
-      for (const attempt of this.#handling) attempt.handOn((why) => void interrupt(attempt, why));
+      for (const attempt of this.#handling)
+        attempt.handOn(reason, (why) => void interrupt(attempt, why));
       if (await settledWithin(idle, effectsMs - workMs)) return true;
     }
     await Promise.all(this.#handling.map(async (attempt) => interrupt(attempt, "drain_timeout")));
@@ -131,7 +131,7 @@ export class Executor<Item extends WorkItem<End>, End = void> {
     for (const attempt of this.#handling) {
       const halt = obeys === "capability" ? halts.stop(owner, attempt.item.name) : ofProcess;
       const stop = attempt.checkStop();
-      if (halt) void attempt.interrupt(halt, "halted", awaitsCanceled ? MAX_TIMER_MS : 0);
+      if (halt) void attempt.interrupt(halt, "halted", awaitsCanceled ? Infinity : 0);
       else if (stop) attempt.handler?.scope.cancel(stop.error);
     }
   }
