@@ -6,7 +6,7 @@ export const CAMPAIGNS: Readonly<Record<string, readonly string[]>> = {
   "test/chaos/agents.test.ts": [
     "test/e2e/graph-handover.test.ts",
     "test/e2e/llm-loop.test.ts",
-    "packages/mesh/src/durable/workers/late-hosts.test.ts",
+    "packages/mesh/src/durable/tasks/workers/late-hosts.test.ts",
     "packages/mesh/src/transport/connection/lame-duck.test.ts",
   ],
   "test/chaos/graphs.test.ts": [

@@ -9,8 +9,8 @@ import { nameFrom } from "./base/environment.ts";
 import { createLogger } from "./base/log.ts";
 import { type Logger } from "./base/log.ts";
 import { type HttpOptions } from "./hosting/health-server.ts";
-import { type TaskOptions } from "./durable/workers/tasks.ts";
 import type { TraceOptions } from "./observation/traces/policy.ts";
+import type { TaskOptions } from "./durable/tasks/services.ts";
 
 /** Options of `connect`. An omitted option falls back to the environment variable in its description, unless the variable is empty. */
 export interface ConnectOptions extends AccessOptions {

@@ -11,9 +11,7 @@ import { HostRenewal } from "./data/partitions/host-renewal.ts";
 import { Journals } from "./data/journals/journals.ts";
 import { Locks } from "./data/leases/locks.ts";
 import { States } from "./data/state/states.ts";
-import { TaskRouter } from "./durable/isolation/task-router.ts";
-import type { TaskOptions } from "./durable/workers/tasks.ts";
-import { Subscriptions } from "./durable/subscriptions/subscriptions.ts";
+import { TaskRouter } from "./durable/tasks/isolation/task-router.ts";
 import type { Keeper } from "./messaging/topics/services.ts";
 import { Topics } from "./messaging/topics/topics.ts";
 import { WorkspaceStore } from "./data/workspace/workspace-store.ts";
@@ -21,6 +19,9 @@ import type { KeyCache } from "./trust/forgetting/key-cache.ts";
 import type { Leases } from "./data/leases/leases.ts";
 import type { Registry } from "./runtime/membership/registry.ts";
 import type { Runtime } from "./runtime/runtime.ts";
+import { RecordStores } from "./durable/records/record-stores.ts";
+import { namedSubscriptions } from "./durable/subscriptions/subscriptions.ts";
+import type { TaskOptions } from "./durable/tasks/services.ts";
 
 interface Part {
   connectionLost(): void;
@@ -38,7 +39,7 @@ export abstract class Features {
   readonly #taskOptions: TaskOptions;
   #tasks: TaskRouter | undefined;
   #topics: Topics | undefined;
-  #named: Subscriptions | undefined;
+  #recordStores: RecordStores | undefined;
   #entities: Entities | undefined;
   #buckets: Buckets | undefined;
   #journals: Journals | undefined;
@@ -88,11 +89,15 @@ export abstract class Features {
 
   get topics(): Topics {
     const runtime = this.requireOpen();
-    return (this.#topics ??= new Topics(runtime, this.named, this.keeper));
+    return (this.#topics ??= new Topics(
+      runtime,
+      namedSubscriptions(this.recordStores),
+      this.keeper,
+    ));
   }
 
-  protected get named(): Subscriptions {
-    return (this.#named ??= new Subscriptions(this.requireOpen(), this.#taskOptions));
+  protected get recordStores(): RecordStores {
+    return (this.#recordStores ??= new RecordStores(this.requireOpen(), this.#taskOptions));
   }
 
   get entities(): Entities {
@@ -157,7 +162,7 @@ export abstract class Features {
     const parts = [
       this.#tasks,
       this.#topics,
-      this.#named,
+      this.#recordStores,
       this.#entities,
       this.#buckets,
       this.#journals,

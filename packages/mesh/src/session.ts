@@ -202,9 +202,9 @@ export class Session extends Features implements HostingContext {
       offers: undefined!,
       liveness: undefined!,
       personalKeys: undefined!,
-      workRecords: (work) => this.named.workRecords(work),
+      workRecords: (work) => this.recordStores.workRecords(work),
       withdrawQuestions: (work, how) => this.withdrawQuestions(runtime, work, how),
-      failedWork: (owner) => this.named.failedWork(owner),
+      failedWork: (owner) => this.recordStores.failedWork(owner),
       emitted: new EmittedEventPublisher(
         () => runtime.chains,
         (topic) => {

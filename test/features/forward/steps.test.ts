@@ -5,7 +5,7 @@ import type { Mesh } from "@plexus/mesh";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { Round } from "../../../packages/gateway/src/forward/round.ts";
-import { waitingLimit } from "../../../packages/mesh/src/durable/workers/waiting-tasks.ts";
+import { waitingLimit } from "../../../packages/mesh/src/durable/tasks/workers/waiting-tasks.ts";
 import { plexus } from "../../support/cli.ts";
 import { gate, silent, upTo, useMeshes } from "../../support/mesh.ts";
 import { NODE_ON_SOURCES, startProcess } from "../../support/processes.ts";

@@ -2,7 +2,7 @@ import { agent, topic } from "@plexus/core";
 import type { AskOptions, Mesh, TaskContext } from "@plexus/mesh";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
-import { waitingLimit } from "../../../packages/mesh/src/durable/workers/waiting-tasks.ts";
+import { waitingLimit } from "../../../packages/mesh/src/durable/tasks/workers/waiting-tasks.ts";
 import { metric, useMeshes } from "../../support/mesh.ts";
 
 const meshes = useMeshes();

@@ -5,7 +5,7 @@ import type { Mesh, Question } from "@plexus/mesh";
 import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
-import { waitingLimit } from "../../../packages/mesh/src/durable/workers/waiting-tasks.ts";
+import { waitingLimit } from "../../../packages/mesh/src/durable/tasks/workers/waiting-tasks.ts";
 import { lastOf, useAssistants } from "../../support/assistants.ts";
 import { plexus } from "../../support/cli.ts";
 import { testKey, useGateways } from "../../support/gateway.ts";

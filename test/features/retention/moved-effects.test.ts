@@ -5,7 +5,7 @@ import type { Mesh } from "@plexus/mesh";
 import { startCluster } from "@plexus/testing";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
-import { EffectSweep } from "../../../packages/mesh/src/durable/values/effect-sweep.ts";
+import { EffectSweep } from "../../../packages/mesh/src/durable/tasks/values/effect-sweep.ts";
 import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
 import { silent, upTo, useMeshes } from "../../support/mesh.ts";
 import { startSecured } from "../../support/secured.ts";

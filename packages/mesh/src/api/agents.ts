@@ -26,7 +26,7 @@ import type { ShardInfo } from "../data/partitions/shards.ts";
 import { ask } from "../runtime/control/control-request.ts";
 import type { InstanceInfo, MembershipChange } from "../runtime/directory.ts";
 import type { Session } from "../session.ts";
-import type { Balance } from "../durable/search/balance.ts";
+import type { Balance } from "../durable/tasks/search/balance.ts";
 import { askGuarded } from "../runtime/control/guarded-verbs.ts";
 import { checkToolRight } from "../trust/roles/declared-rights.ts";
 import type { SubmitOptions } from "../durable/tasks/submit-options.ts";

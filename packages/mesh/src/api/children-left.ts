@@ -1,5 +1,5 @@
 import { mapConcurrently } from "@plexus/core";
-import { queuedTasks } from "../durable/search/queued-tasks.ts";
+import { queuedTasks } from "../durable/tasks/search/queued-tasks.ts";
 import type { Session } from "../session.ts";
 
 const AT_ONCE = 16;

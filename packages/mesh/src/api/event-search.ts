@@ -3,15 +3,15 @@ import { nowMs } from "../base/clock.ts";
 import { ignoring } from "../base/expected-errors.ts";
 import { LEFT_OUT, findEvents } from "../durable/causes/find-events.ts";
 import { TopicSearch } from "../durable/causes/topic-search.ts";
-import { withinLimits } from "../durable/search/capability-limits.ts";
-import type { FoundTask } from "../durable/search/task-digest.ts";
-import { matcherOf } from "../durable/search/task-filter.ts";
+import { withinLimits } from "../durable/tasks/search/capability-limits.ts";
+import type { FoundTask } from "../durable/tasks/search/task-digest.ts";
+import { matcherOf } from "../durable/tasks/search/task-filter.ts";
 import {
   canceledSearch,
   type FoundEvent,
   type FoundTasks,
   type TaskQuery,
-} from "../durable/search/task-index.ts";
+} from "../durable/tasks/search/task-index.ts";
 import type { Session } from "../session.ts";
 import { ListenerControl } from "./listeners.ts";
 

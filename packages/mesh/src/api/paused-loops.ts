@@ -1,6 +1,6 @@
 import { MeshError, mapConcurrently, quote } from "@plexus/core";
 import { ignoring } from "../base/expected-errors.ts";
-import { unhostedLoops } from "../durable/search/unhosted-loops.ts";
+import { unhostedLoops } from "../durable/tasks/search/unhosted-loops.ts";
 import { keep } from "../runtime/halts/requests.ts";
 import type { Mesh } from "../mesh.ts";
 import type { PausedLoop } from "../runtime/message-chains.ts";

@@ -1,7 +1,7 @@
 import { MeshError, cascadeOf, mapConcurrently, quote, type Topic } from "@plexus/core";
 import { ignoring } from "../base/expected-errors.ts";
 import { coalesced } from "../base/single-flight.ts";
-import { queuedTasks } from "../durable/search/queued-tasks.ts";
+import { queuedTasks } from "../durable/tasks/search/queued-tasks.ts";
 import { sharedTasks } from "../durable/tasks/cancel-links.ts";
 import { operatorName } from "../runtime/halts/requests.ts";
 import type { Session } from "../session.ts";

@@ -5,25 +5,25 @@ import {
   type BulkAction,
   type BulkOutcome,
   type BulkTarget,
-} from "../durable/search/bulk.ts";
-import type { FoundTask } from "../durable/search/task-digest.ts";
-import type { FoundTasks, TaskQuery } from "../durable/search/task-index.ts";
-import { planRerun } from "../durable/search/rerun-plan.ts";
-import { reportOn, type TaskReport } from "../durable/search/task-report.ts";
+} from "../durable/tasks/search/bulk.ts";
+import type { FoundTask } from "../durable/tasks/search/task-digest.ts";
+import type { FoundTasks, TaskQuery } from "../durable/tasks/search/task-index.ts";
+import { planRerun } from "../durable/tasks/search/rerun-plan.ts";
+import { reportOn, type TaskReport } from "../durable/tasks/search/task-report.ts";
 import type { FailedWork, WorkOwner } from "../base/failed-work.ts";
 import type { Session } from "../session.ts";
 import type { DeadLetters, RetryTerms } from "../durable/dead-letters/dead-letters.ts";
 import { validateTaskId, type TaskHandle } from "../durable/tasks/handle.ts";
-import type { ListTasksOptions } from "../durable/search/list.ts";
+import type { ListTasksOptions } from "../durable/tasks/search/list.ts";
 import type { TaskStatus } from "../durable/tasks/status.ts";
-import { LargeValues } from "../durable/values/stored-values.ts";
+import { LargeValues } from "../durable/tasks/values/stored-values.ts";
 import type { SubmitOptions } from "../durable/tasks/submit-options.ts";
 import {
   effectsOf,
   originOf,
   type RecordedEffect,
   type TaskOrigin,
-} from "../durable/search/task-causes.ts";
+} from "../durable/tasks/search/task-causes.ts";
 import type { OpenWork } from "../base/metrics/metrics.ts";
 import { EventSearch } from "./event-search.ts";
 import { ListenerControl } from "./listeners.ts";

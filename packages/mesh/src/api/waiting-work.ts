@@ -1,7 +1,7 @@
 import { isFailedWorkAgent, isTopicAgent, mapConcurrently } from "@plexus/core";
 import { ignoring } from "../base/expected-errors.ts";
 import { listeningHosts } from "../durable/listeners/subscription.ts";
-import { withinLimits } from "../durable/search/capability-limits.ts";
+import { withinLimits } from "../durable/tasks/search/capability-limits.ts";
 import { runningTasks, type HostReport } from "../durable/tasks/host-query.ts";
 import { HISTORY, parseHistory } from "../durable/tasks/message.ts";
 import { restsOf } from "../durable/tasks/resting.ts";

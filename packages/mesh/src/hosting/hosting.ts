@@ -26,8 +26,8 @@ import type { Lifelines } from "../runtime/membership/lifelines.ts";
 import { assertRecordFits } from "../runtime/membership/record.ts";
 import type { Registry } from "../runtime/membership/registry.ts";
 import type { Runtime } from "../runtime/runtime.ts";
-import { TaskWorker } from "../durable/workers/worker.ts";
-import type { TaskRouter } from "../durable/isolation/task-router.ts";
+import { TaskWorker } from "../durable/tasks/workers/worker.ts";
+import type { TaskRouter } from "../durable/tasks/isolation/task-router.ts";
 import { assertProtection, type Trust } from "../runtime/trust.ts";
 import { assertSameIsolation } from "../runtime/isolation.ts";
 import { countForInbox } from "../durable/causes/later-events.ts";
@@ -36,7 +36,7 @@ import { watchOrphans } from "../durable/listeners/orphans.ts";
 import { listensInfo, type AnswerWaker } from "../durable/listeners/subscription.ts";
 import { ReleaseWatch } from "../durable/releases/release-check.ts";
 import type { Topics } from "../messaging/topics/topics.ts";
-import { watchUnmovedWork } from "../durable/isolation/unmoved-work.ts";
+import { watchUnmovedWork } from "../durable/tasks/isolation/unmoved-work.ts";
 
 /** The part of a session that `Hosting` uses. */
 export interface HostingContext {

@@ -7,7 +7,7 @@ import {
   type EffectRecord,
   type WorkOutcome,
 } from "@plexus/core";
-import { emittedIn } from "../durable/workers/task-outbox.ts";
+import { emittedIn } from "../durable/tasks/workers/task-outbox.ts";
 import type { EmittedEvent } from "../runtime/sends/emitted-event.ts";
 import type { LoggedSend } from "../runtime/sends/send-log.ts";
 import type { PastTask } from "./past-tasks.ts";

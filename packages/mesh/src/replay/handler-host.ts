@@ -9,7 +9,7 @@ import {
 import type { Context } from "../base/context.ts";
 import type { TaskHandle } from "../durable/tasks/handle.ts";
 import type { Mesh } from "../mesh.ts";
-import { TaskHandler } from "../durable/workers/task-handler.ts";
+import { TaskHandler } from "../durable/tasks/workers/task-handler.ts";
 import { ReplayedTask } from "./replayed-task.ts";
 import { DurableContext, type CapabilityContext } from "../messaging/calls/capability-context.ts";
 

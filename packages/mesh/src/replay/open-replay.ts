@@ -24,8 +24,8 @@ import {
 } from "../durable/releases/open-work.ts";
 import { cancelLinksOf, type CancelLink } from "../durable/tasks/cancel-links.ts";
 import { HISTORY, parseHistory } from "../durable/tasks/message.ts";
-import { EffectRecords } from "../durable/workers/effect-records.ts";
-import { emittedIn } from "../durable/workers/task-outbox.ts";
+import { EffectRecords } from "../durable/records/effect-records.ts";
+import { emittedIn } from "../durable/tasks/workers/task-outbox.ts";
 import { invalidOutput } from "../messaging/calls/handler-success.ts";
 import type { Served } from "../messaging/calls/served-call.ts";
 import { assertSameIsolation } from "../runtime/isolation.ts";

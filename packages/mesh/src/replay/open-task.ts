@@ -16,7 +16,7 @@ import { effectName } from "../durable/dead-letters/reruns.ts";
 import type { FittingTask } from "../durable/releases/open-work.ts";
 import { parseCancelLink, type CancelLink } from "../durable/tasks/cancel-links.ts";
 import { eventOf } from "../durable/tasks/message.ts";
-import { FollowUps } from "../durable/workers/follow-ups.ts";
+import { FollowUps } from "../durable/tasks/workers/follow-ups.ts";
 import type { HandledEvent, ListenerContext } from "../messaging/calls/listener-context.ts";
 import type { Session } from "../session.ts";
 import { addressOf } from "../transport/tasks/task-lane.ts";

@@ -3,8 +3,7 @@ import { ifReadable } from "../base/expected-errors.ts";
 import { PositionLog } from "../durable/listeners/position-log.ts";
 import { spanOf, type Position } from "../durable/listeners/position.ts";
 import { listenerAt, positionSubject } from "../durable/listeners/subscription.ts";
-import type { TaskServices } from "../durable/tasks/services.ts";
-import { taskServices } from "../durable/workers/tasks.ts";
+import { taskServices, type TaskServices } from "../durable/tasks/services.ts";
 import {
   isComplete,
   openFrom,

@@ -1,6 +1,6 @@
 import { ignoring } from "../base/expected-errors.ts";
-import { EffectSweep } from "../durable/values/effect-sweep.ts";
-import { keepWanted, keepWantedInTurn } from "../durable/values/result-keeper.ts";
+import { EffectSweep } from "../durable/tasks/values/effect-sweep.ts";
+import { keepWanted, keepWantedInTurn } from "../durable/tasks/values/result-keeper.ts";
 import type { Session } from "../session.ts";
 import { removeAge } from "../transport/tasks/task-retention.ts";
 import { belongsTo } from "../transport/streams/mesh-streams.ts";

@@ -1,6 +1,6 @@
 import { subjectMatches } from "@plexus/core";
 import { keyInSubject } from "../../messaging/topics/read-stored.ts";
-import type { FoundEvent } from "../search/task-index.ts";
+import type { FoundEvent } from "../tasks/search/task-index.ts";
 import { hashKey, isSelected, type Position } from "../listeners/position.ts";
 import type { StoredSubscription } from "../listeners/status.ts";
 import { whyStopped } from "../listeners/stuck.ts";

@@ -5,7 +5,7 @@ import { readHeads, type EventHead } from "../../messaging/topics/header-scan.ts
 import { isExpiryMarker, keyInSubject } from "../../messaging/topics/read-stored.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type { Topics } from "../../messaging/topics/topics.ts";
-import type { TaskRouter } from "../isolation/task-router.ts";
+import type { TaskRouter } from "../tasks/isolation/task-router.ts";
 import { FETCHES_AT_ONCE } from "../listeners/event-reader.ts";
 import { PositionLog } from "../listeners/position-log.ts";
 import { hashKey, spanOf, type Position } from "../listeners/position.ts";

@@ -1,5 +1,5 @@
 import type { LedgerState } from "../../runtime/sends/task-ledger.ts";
-import type { RecordedEffect } from "../search/task-causes.ts";
+import type { RecordedEffect } from "../tasks/search/task-causes.ts";
 import type { FailedAttempt } from "../tasks/message.ts";
 
 /** The task or event from which a request is explored. */

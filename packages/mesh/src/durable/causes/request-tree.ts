@@ -7,7 +7,7 @@ import type { Expense } from "../../runtime/message-chains.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { isBeyondStops } from "../listeners/task-lineage.ts";
 import { TaskLedger } from "../../runtime/sends/task-ledger.ts";
-import { effectsOf } from "../search/task-causes.ts";
+import { effectsOf } from "../tasks/search/task-causes.ts";
 import { LEFT_OUT } from "./find-events.ts";
 import type { RequestRecords, StoredEvent } from "./request-records.ts";
 import type { RequestStart, RequestStep } from "./request-step.ts";

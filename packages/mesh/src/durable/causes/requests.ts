@@ -8,7 +8,7 @@ import {
   quote,
 } from "@plexus/core";
 import type { Topics } from "../../messaging/topics/topics.ts";
-import type { TaskRouter } from "../isolation/task-router.ts";
+import type { TaskRouter } from "../tasks/isolation/task-router.ts";
 import { RequestRecords, type Listeners, type StoredEvent } from "./request-records.ts";
 import type { RequestStart, RequestStep } from "./request-step.ts";
 import { RequestTree } from "./request-tree.ts";

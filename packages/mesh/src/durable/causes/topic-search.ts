@@ -14,7 +14,7 @@ import { readHeads, widened, type EventHead } from "../../messaging/topics/heade
 import { ifAllowed } from "../../runtime/if-allowed.ts";
 import { eventSubject, generatedId, valuesInSubject } from "../../messaging/topics/read-stored.ts";
 import type { Topics } from "../../messaging/topics/topics.ts";
-import { MOST_ENTRIES } from "../search/stream-digest.ts";
+import { MOST_ENTRIES } from "../tasks/search/stream-digest.ts";
 
 /** The facts about a stored event that its subject and headers show. */
 export interface EventMatch extends Omit<EventHead, "header"> {

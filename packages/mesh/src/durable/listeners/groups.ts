@@ -1,5 +1,5 @@
 import { DEFAULT_TENANT, fingerprint, resolveGather, type ResolvedFlow } from "@plexus/core";
-import { fieldOf } from "../flow/key.ts";
+import { fieldOf } from "../tasks/flow/key.ts";
 import { isMalformed, type EventReader, type ReadEvent } from "./event-reader.ts";
 import { recordedTrace, type Group } from "./event-tasks.ts";
 import { QuietKeys } from "./quiet-keys.ts";

@@ -6,8 +6,8 @@ import { gate, silent, upTo } from "../../../../../test/support/mesh.ts";
 import { connect } from "../../mesh.ts";
 import { sessions } from "../../session-of.ts";
 import { WritePace } from "../../transport/streams/write-pace.ts";
-import { LateAck } from "../workers/delayed-ack.ts";
-import { TaskRun } from "../workers/run.ts";
+import { LateAck } from "../tasks/workers/delayed-ack.ts";
+import { TaskRun } from "../tasks/workers/run.ts";
 import { queuedSubjects } from "./task-lists.ts";
 
 const Parcels = topic("parcels.{id}", { schema: z.object({ id: z.string() }), durable: true });

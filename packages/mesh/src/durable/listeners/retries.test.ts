@@ -5,7 +5,7 @@ import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.
 import type { Mesh } from "../../mesh.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { EVENT, RECHECK, TURN } from "../tasks/message.ts";
-import { mayBeCopy } from "../ownership/copies.ts";
+import { mayBeCopy } from "../tasks/ownership/copies.ts";
 import { sessions } from "../../session-of.ts";
 import { PositionLog } from "./position-log.ts";
 import { positionSubject } from "./subscription.ts";

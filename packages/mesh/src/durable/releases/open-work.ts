@@ -28,7 +28,7 @@ import { formerLog } from "../listeners/succession.ts";
 import { contentOf, inputOwner } from "../tasks/large-values.ts";
 import { UNREADABLE, eventOf } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { hasGroup, readTaskInput } from "../workers/schema-matcher.ts";
+import { hasGroup, readTaskInput } from "../tasks/workers/schema-matcher.ts";
 
 /** A version of an agent's contract, and the streams that hold the agent's open work. */
 export interface Release {

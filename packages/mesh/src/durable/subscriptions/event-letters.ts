@@ -7,7 +7,7 @@ import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { EventLetter } from "../dead-letters/dead-letter.ts";
 import { contentOf, inputOwner } from "../tasks/large-values.ts";
 import type { Encodable } from "../tasks/message.ts";
-import type { EventRecords } from "./event-records.ts";
+import type { OwnerRecords } from "../records/owner-records.ts";
 import { LetterQueue, type LetterTask } from "../dead-letters/letter-queue.ts";
 import type { RetryConsumer, RetryTaker } from "../dead-letters/retry-consumer.ts";
 import { RETRIES, type OpenEvent } from "./open-event.ts";
@@ -19,11 +19,11 @@ import type { ReadEvent } from "../../messaging/topics/stored-event.ts";
  */
 export class EventLetters {
   readonly #topics: TopicServices;
-  readonly #records: EventRecords;
+  readonly #records: OwnerRecords;
   readonly #topic: Topic;
   readonly #queue: LetterQueue;
 
-  constructor(topics: TopicServices, records: EventRecords, topic: Topic) {
+  constructor(topics: TopicServices, records: OwnerRecords, topic: Topic) {
     this.#topics = topics;
     this.#records = records;
     this.#topic = topic;

@@ -9,7 +9,7 @@ import { drainLimits } from "../../base/drain-limits.ts";
 import type { Mesh } from "../../mesh.ts";
 import type { NamedEventContext } from "../../messaging/topics/stored-event.ts";
 import { sessionOf } from "../../session-of.ts";
-import { EffectSweep } from "../values/effect-sweep.ts";
+import { EffectSweep } from "../tasks/values/effect-sweep.ts";
 
 const meshes = useMeshes();
 const Numbers = topic("numbers", { schema: z.number(), durable: true });

@@ -28,7 +28,7 @@ import type { ConsumerAddress } from "../../transport/pulling/pull-requests.ts";
 import type { From } from "../../transport/stores/cursor-store.ts";
 import type { RetryConsumer } from "../dead-letters/retry-consumer.ts";
 import { EventLetters } from "./event-letters.ts";
-import type { EventRecords } from "./event-records.ts";
+import type { OwnerRecords } from "../records/owner-records.ts";
 import { Executions } from "./executions.ts";
 import { Intake } from "./intake.ts";
 import { ACK, Lane, NAK, type LaneOwner } from "./lane.ts";
@@ -50,7 +50,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   readonly #name: string;
   readonly #from: From | undefined;
   readonly #where: NamedSubscribeOptions["where"];
-  readonly #records: EventRecords;
+  readonly #records: OwnerRecords;
   readonly #retries: RetryConsumer;
   readonly #executions: Executions;
   readonly #ackWaitMs: number;
@@ -74,7 +74,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   #onIdle: (() => void) | undefined;
 
   constructor(
-    records: EventRecords,
+    records: OwnerRecords,
     services: TopicServices,
     topic: Topic,
     handler: NamedEventHandler<Topic>,

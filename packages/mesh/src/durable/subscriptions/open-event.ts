@@ -2,8 +2,8 @@ import { settledWithin, type Waiting } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
 import type { FailedAttempt } from "../tasks/message.ts";
-import type { EventRecords } from "./event-records.ts";
-import { PinnedEffects } from "./pinned-effects.ts";
+import type { OwnerRecords } from "../records/owner-records.ts";
+import { PinnedEffects } from "../records/pinned-effects.ts";
 import { taskId } from "../../transport/tasks/task-lane.ts";
 
 /** The partition number of the lane that delivers retried dead letters, which is the last of a member's lanes. */
@@ -40,7 +40,7 @@ export class OpenEvent implements Waiting {
   /** False if the stored note says that this delivery does not count. */
   counts = true;
   #noted: Promise<unknown> | undefined;
-  readonly records: EventRecords;
+  readonly records: OwnerRecords;
   readonly #source: Source;
   readonly #begin: (event: OpenEvent) => void;
   #epoch: Promise<string> | undefined;
@@ -49,7 +49,7 @@ export class OpenEvent implements Waiting {
   constructor(
     delivery: Delivery,
     source: Source,
-    records: EventRecords,
+    records: OwnerRecords,
     begin: (event: OpenEvent) => void,
   ) {
     this.delivery = delivery;

@@ -2,7 +2,7 @@ import { agent, forTenant, topic, type Intent } from "@plexus/core";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../../../../test/support/mesh.ts";
-import { EffectRecords } from "../../durable/workers/effect-records.ts";
+import { EffectRecords } from "../../durable/records/effect-records.ts";
 import type { Mesh } from "../../mesh.ts";
 
 const meshes = useMeshes();

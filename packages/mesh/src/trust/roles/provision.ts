@@ -11,7 +11,7 @@ import {
   type Role,
 } from "@plexus/core";
 import { z } from "zod";
-import { isolate } from "../../durable/isolation/isolate.ts";
+import { isolate } from "../../durable/tasks/isolation/isolate.ts";
 import type { Mesh } from "../../mesh.ts";
 import { sessionOf } from "../../session-of.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
