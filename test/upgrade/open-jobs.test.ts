@@ -28,7 +28,7 @@ it.each(["0.4.0", "0.5.0", "0.9.0", "0.10.0"] as const)(
   "the open jobs and reminders of %s continue",
   async (release) => {
     rig.provider.always(obedient);
-    await openStore(rig.meshes, release, "jobs", async (old) => {
+    const killedAt = await openStore(rig.meshes, release, "jobs", async (old) => {
       await old.host("jobs-host", rig.provider.url, "hang");
       const mesh = await old.join();
       const chatOf = (id: string) => old.assistant.conversation(mesh, "support", id);
@@ -42,6 +42,7 @@ it.each(["0.4.0", "0.5.0", "0.9.0", "0.10.0"] as const)(
       );
       await chatOf("reminded").send(orders([["set_reminder", { note: "Rest", delay: "3s" }]]))
         .result;
+      return Date.now();
     });
     const mesh = await rig.meshes.join();
     const open = OPEN.map(({ result }, at) => ({
@@ -49,7 +50,8 @@ it.each(["0.4.0", "0.5.0", "0.9.0", "0.10.0"] as const)(
       result,
     }));
     const reminded = conversation(mesh, "support", "reminded");
-    await startHost(rig.meshes, "jobs-host", rig.provider.url, "finish");
+    // A job's deadline is 24 days at most, so the host's clock goes on from the time of the fixture.
+    await startHost(rig.meshes, "jobs-host", rig.provider.url, "finish", String(killedAt));
 
     await Promise.all(
       [...open, { chat: reminded, result: "Rest" }].map(async ({ chat, result }) => {

@@ -1,5 +1,6 @@
 import { agent } from "@plexus/core";
 import { connect, type ConnectOptions } from "@plexus/mesh";
+import { startBroker } from "@plexus/testing";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { sessionOf } from "../../packages/mesh/src/session-of.ts";
@@ -93,3 +94,12 @@ test("auth push lets a host delete effects with the credentials that 0.3.0 has i
   expect(await effects()).toMatchObject({ state: { messages: 0 } });
   expect(await order("milk")).toBe("paid milk");
 }, 120_000);
+
+test("plexus migrate creates no mesh whose name is misspelled", async () => {
+  await using broker = await startBroker();
+  for (const _ of ["first", "second"])
+    expect(await plexus(["migrate", "--mesh", "plexsu", "--server", broker.url])).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("keeps nothing of a mesh plexsu"),
+    });
+});

@@ -1,10 +1,16 @@
-// Serves the assistants `support` and `miner`, which work in the background. Arguments: the model's URL, and "hang" or "finish".
+// Serves the assistants `support` and `miner`, which work in the background. Arguments: the model's URL, "hang" or "finish",
+// and optionally the time at which its clock starts.
 import { assistant, serve } from "@plexus/assistant";
 import { openModels, tool } from "@plexus/llm";
 import { connect, shutdownSignal } from "@plexus/mesh";
 import { z } from "zod";
 
-const [baseUrl, mode] = process.argv.slice(2) as [string, string];
+const [baseUrl, mode, time] = process.argv.slice(2) as [string, string, string?];
+if (time) {
+  const now = Date.now.bind(Date);
+  const behindMs = now() - Number(time);
+  Date.now = () => now() - behindMs;
+}
 const dig = tool("dig", {
   description: "Digs",
   input: z.object({}),

@@ -80,7 +80,7 @@ export async function openSecuredStore<Notes>(
     await auth("init", join(folder, "roles.mjs"), "--resolver-dir", join(folder, "accounts"));
     const place = await startSecuredBroker(folder);
     await auth("push", "--server", place.broker.url);
-    for (const role of roles) await auth("issue", role.name, "--role", role.name);
+    for (const role of roles) await auth("issue", role.name, "--role", role.name, "--ttl", "never");
     await using old = await OldRelease.open(release, place);
     const written = await write(old, place);
     await old.kill();
