@@ -123,7 +123,7 @@ async function startCaller(brokers: Brokers, stack: AsyncDisposableStack): Promi
   for (const target of brokers.servers.split(","))
     proxies.push(stack.use(await startProxy({ target })));
   const servers = proxies.map(({ url }) => url).join(",");
-  const options = { servers, ignoreClusterUpdates: true, http: false, log: quiet } as const;
+  const options = { servers, http: false, log: quiet } as const;
   const mesh = stack.use(await connect(options));
   await mesh.agents.waitFor(Cashier);
   return { mesh, proxies };

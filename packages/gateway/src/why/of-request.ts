@@ -168,5 +168,5 @@ function* gapsIn(steps: readonly RequestStep[]): Generator<string> {
     if (names.size > 0) yield `${[...names].join(", ")}: ${text}.`;
   }
   if (steps.length > 1)
-    yield "The cost covers the calls through openModels(), which needs fleet: mesh and 0.10.0 outside tasks. Other clients of models are not measured.";
+    yield "The cost covers the calls through openModels(), which needs fleet: mesh outside tasks. Other clients of models are not measured.";
 }

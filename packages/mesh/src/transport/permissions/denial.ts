@@ -113,7 +113,8 @@ export function outdatedRights(error: unknown): never {
     ? `Give the broker's user the subjects of plexus auth permissions ${role}.`
     : "As an admin, run plexus auth push.";
   const text = `The permissions of role ${role} lack ${permit}, as those of an earlier release do. ${remedy}`;
-  throw new MeshError("UNAUTHORIZED", text, { cause: error, details: error.details });
+  // Without `details.add`, no caller replaces this advice by a line that the role has already.
+  throw new MeshError("UNAUTHORIZED", text, { cause: error, details: { role, permit } });
 }
 
 /** The message for a missing stream. It also names a right, since a role that may inspect can reach a stream that it has no right to. */
