@@ -9,6 +9,13 @@ import { warningLog } from "../../support/stored-events.ts";
 import { PATIENTLY, failingKinds, type Handler, type HandlerKind } from "./kinds.ts";
 
 const meshes = useMeshes();
+const Sent = topic("sent", { schema: z.number(), durable: true });
+
+const hang: Handler = () => new Promise(() => {});
+const payAndEmit: Handler = async (piece, context) => {
+  await context.effect("pay", () => sleep(1_500));
+  (context as TaskContext).emit(Sent, piece);
+};
 
 /** Changes the numbers of a limit until the test ends. */
 function scaled<T extends object>(limit: T, values: Partial<T>): void {
@@ -44,22 +51,17 @@ test("a drain waits for a running effect, which the next host does not repeat", 
     };
     await deploy(kind, handler, handler);
     await vi.waitUntil(() => done.size === 2, PATIENTLY);
-    expect(paid.toSorted()).toEqual([1, 2]);
+    expect(paid.toSorted((a, b) => a - b)).toEqual([1, 2]);
   });
   expect(failures).toEqual({});
 });
 
 test("a drain returns a task that emits after its last effect", async () => {
   scaled(DEFAULT_LIMITS, { workMs: 200 });
-  const Sent = topic("sent", { schema: z.number(), durable: true });
   const failures = await failingKinds(
     async (kind) => {
       const startedMs = performance.now();
-      const handler: Handler = async (piece, context) => {
-        await context.effect("pay", () => sleep(1_500));
-        (context as TaskContext).emit(Sent, piece);
-      };
-      await deploy(kind, handler, handler);
+      await deploy(kind, payAndEmit, payAndEmit);
       expect(performance.now() - startedMs).toBeLessThan(PATIENTLY.timeout);
     },
     ["task", "listener"],
@@ -89,7 +91,6 @@ test("a handler that never ends does not keep its key or its host for ever", asy
   scaled(keyHold, { ms: 300 });
   const failures = await failingKinds(async (kind) => {
     const done = new Set<number>();
-    const hang: Handler = () => new Promise(() => {});
     const warnings = await deploy(kind, hang, async (piece) => done.add(piece), 100);
     await vi.waitUntil(() => done.size === 2, PATIENTLY);
     expect(warnings).toContainEqual(expect.stringContaining("ignores its signal"));

@@ -164,8 +164,8 @@ test("a cancel names the children that it leaves, at any depth", async () => {
   await counts(mesh).toMatchObject({ working: 6 });
   // A child may start before its parent has stored that it waits for it.
   const services = sessionOf(mesh).tasks.services(Yard.name);
-  for (const { id, capability } of await mesh.tasks.list())
-    if (capability === "lead") await expect.poll(() => cancelLinksOf(services, id)).toHaveLength(1);
+  const leads = (await mesh.tasks.list()).filter(({ capability }) => capability === "lead");
+  for (const { id } of leads) await expect.poll(() => cancelLinksOf(services, id)).toHaveLength(1);
   const { stdout, stderr } = await cli("task", "cancel", parent.id);
   expect(stdout).toBe(`canceled ${parent.id}\n`);
   const named = Array.from(stderr.matchAll(/plexus task cancel (\w+)/g), ([, id]) => id!);

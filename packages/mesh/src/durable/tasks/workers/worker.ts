@@ -27,7 +27,7 @@ import { Tenants } from "../tenants/tenants.ts";
 import { WorkerPeers } from "../ownership/worker-peers.ts";
 import { LaneHistory } from "../ownership/lane-history.ts";
 import { Lanes } from "./lanes.ts";
-import { TaskRun, type RunOwner, StartAnnouncer } from "./run.ts";
+import { TaskRun, type RunOwner } from "./run.ts";
 import type { TaskServices } from "../services.ts";
 import { PullBreaker } from "./pull-breaker.ts";
 import type { Cancellation } from "../cancellation.ts";
@@ -43,6 +43,7 @@ import { TimeSlicer } from "../../../base/time-slice.ts";
 import { taskId } from "../../../transport/tasks/task-lane.ts";
 import { Executor } from "../../../runtime/executor/executor.ts";
 import { TASK_GATES } from "./gates.ts";
+import { StartAnnouncer } from "./start-announcer.ts";
 
 /** The parts of a hosted agent that its task worker uses. */
 export interface TaskHost {
