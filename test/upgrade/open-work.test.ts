@@ -129,10 +129,10 @@ async function expectUnstarted(bank: Bank, jobs: readonly Case[]): Promise<void>
   expect(jobs.flatMap(({ id }) => bank.of(id, "start"))).toEqual([]);
 }
 
-describe("open work", { timeout: 180_000 }, () => {
-  const inTasksAndListeners = (shapes: Job["shape"][], keysAt: string[]) =>
-    shapes.flatMap((shape) => [caseOf("task", shape, keysAt), caseOf("listener", shape, keysAt)]);
+const inTasksAndListeners = (shapes: Job["shape"][], keysAt: string[]) =>
+  shapes.flatMap((shape) => [caseOf("task", shape, keysAt), caseOf("listener", shape, keysAt)]);
 
+describe("open work", { timeout: 180_000 }, () => {
   test("of 0.9.0 continues, with its code or with keys, and repeats no recorded effect", async () => {
     const shapes: Job["shape"][] = ["once", "input", "repeated"];
     const cases = [
@@ -146,20 +146,21 @@ describe("open work", { timeout: 180_000 }, () => {
     using bank = await openCases("0.9.0", "open-work", cases);
     await hostAs(bank, "second");
     await expectEnded(bank, cases, "second");
+    expect(await (await meshes.join()).tasks.deadLetters.list()).toEqual([]);
   });
 
   test("of 0.10.0 continues in each kind, and repeats no recorded effect", async () => {
     const keyed = ["first", "second"];
-    const cases = [...ORDERED, "task" as const, "run" as const].flatMap((kind) => [
-      caseOf(kind, "parallel", keyed),
-      // These kinds have one partition, which the first job holds.
-      ...(["command", "subscription", "follower"].includes(kind)
-        ? []
-        : [caseOf(kind, "nested", keyed), caseOf(kind, "input", [])]),
-    ]);
+    // The other kinds have one partition, which their first job holds.
+    const concurrent: Kind[] = ["task", "listener", "group", "run"];
+    const cases = [
+      ...[...new Set([...ORDERED, ...concurrent])].map((kind) => caseOf(kind, "parallel", keyed)),
+      ...concurrent.flatMap((kind) => [caseOf(kind, "nested", keyed), caseOf(kind, "input", [])]),
+    ];
     using bank = await openCases("0.10.0", "open-work", cases);
     await hostAs(bank, "second");
     await expectEnded(bank, cases, "second");
+    expect(await (await meshes.join()).tasks.deadLetters.list()).toEqual([]);
   });
 
   test("that 0.10.0 has parked is a dead letter that holds its key until it is discarded", async () => {

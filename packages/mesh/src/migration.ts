@@ -1,15 +1,14 @@
 // Takes a mesh from version 1 to version 2. The version is raised last, so an interrupted migration
 // runs again, and several processes may run it at once: each step must be safe to repeat. It also
 // runs on a mesh that states no version, which may be empty, restored, or migrated already.
-import type { StreamInfo } from "@nats-io/jetstream";
 import { MeshError, isMeshError, isTransient, sleep } from "@plexus/core";
+import { MESH_VERSION } from "./base/mesh-version.ts";
 import { assertNoOlderHost } from "./runtime/membership/older-hosts.ts";
 import type { Runtime } from "./runtime/runtime.ts";
 import type { Link } from "./transport/connection/link.ts";
 import type { LeaseStore } from "./transport/stores/lease-store.ts";
 import { accountOf } from "./transport/streams/account.ts";
 import {
-  MESH_VERSION,
   VERSION_METADATA,
   assertKnownVersion,
   hasCurrentVersion,
@@ -18,6 +17,7 @@ import {
   leaseBucketInfo,
   noteMigrated,
   statesVersion,
+  type StreamInfo,
 } from "./transport/streams/mesh-version.ts";
 import { Streams } from "./transport/streams/streams.ts";
 

@@ -60,7 +60,7 @@ export interface SecuredPlace extends Place {
   /** The folder of `plexus auth`. */
   readonly dir: string;
   /** The file of credentials of `admin`, or of the user that has the name of its role. */
-  creds(user: string): string;
+  readonly creds: (user: string) => string;
 }
 
 /** Like {@link openStore}, with the keys, credentials and broker of the release's `plexus auth`. */

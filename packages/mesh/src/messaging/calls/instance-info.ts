@@ -5,7 +5,7 @@ import type { InstanceInfo } from "../../runtime/directory.ts";
 import { isolationInfo } from "../../runtime/isolation.ts";
 import { labelFrom } from "../../base/locality.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import { MESH_VERSION } from "../../transport/streams/mesh-version.ts";
+import { MESH_VERSION } from "../../base/mesh-version.ts";
 import type { HostOptions } from "./host-options.ts";
 
 /** The canary field of an instance's record. Throws `INVALID_CONTRACT` for a bad option, and `INVALID_INPUT` for a bad variable. */

@@ -1,5 +1,5 @@
 import { MeshError, isMeshError } from "@plexus/core";
-import { MESH_VERSION } from "../../transport/streams/mesh-version.ts";
+import { MESH_VERSION } from "../../base/mesh-version.ts";
 import { ask } from "../control/control-request.ts";
 import type { InstanceInfo } from "../directory.ts";
 import type { Runtime } from "../runtime.ts";

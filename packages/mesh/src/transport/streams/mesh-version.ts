@@ -2,14 +2,14 @@
 // The registry, which every process reads when it connects, has a copy until the broker restarts.
 import type { StreamConfig, StreamInfo } from "@nats-io/jetstream";
 import { MeshError, isMeshError } from "@plexus/core";
+import { MESH_VERSION } from "../../base/mesh-version.ts";
 import type { Link } from "../connection/link.ts";
 import { Streams } from "./streams.ts";
 
-/** The version of the stored formats that this release writes, and the newest that it opens. */
-export const MESH_VERSION = 2;
 const KEY = "plexus.version";
 const API_TIMEOUT_MS = 5_000;
 
+export type { StreamInfo };
 type Described = Pick<StreamConfig, "metadata">;
 
 /** The stream metadata that states this release's version of the mesh. */
