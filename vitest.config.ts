@@ -1,13 +1,15 @@
 import { existsSync, globSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
+import { filesAtOnce } from "./test/suite/admission.ts";
 import { CAMPAIGNS } from "./test/suite/campaigns.ts";
-import { joinCommonJs, joinPackage } from "./test/suite/join.ts";
+import { joinPackage } from "./test/suite/join.ts";
 import { LongestFirst } from "./test/suite/longest-first.ts";
 import { QUICK } from "./test/suite/quick.ts";
 import { waitingOf } from "./test/suite/waiting.ts";
 import { withoutBroker } from "./test/suite/without-broker.ts";
 import { sized } from "./test/support/size.ts";
+import { scaled } from "./test/support/time.ts";
 
 const besideSources = ["packages/*/src/**/*.test.ts", "packages/examples/*/src/**/*.test.ts"];
 const acrossPackages = "test/**/*.test.ts";
@@ -24,22 +26,19 @@ const programs = new Set(["bundle", "cli", "console", "crew"]);
 const libraries = globSync("*/src/index.ts", { cwd: at("packages") })
   .map((index) => dirname(dirname(index)))
   .filter((name) => joins && !programs.has(name));
-const nats = [
-  "transport-node",
-  "jetstream",
-  "jetstream/internal",
-  "nats-core",
-  "nats-core/internal",
-].map((name) => `@nats-io/${name}`);
+const nats = joins ? ["nats-core", "jetstream", "transport-node"] : [];
 const joined = await Promise.all([
   ...libraries.map((name) =>
     joinPackage(at(`packages/${name}/src/index.ts`), at(`packages/${name}/.cache`)),
   ),
+  ...nats.map((name) =>
+    joinPackage(
+      at(`node_modules/@nats-io/${name}/lib/esm/mod.js`),
+      at(`.cache/node_modules/${name}-joined`),
+    ),
+  ),
   ...(joins
-    ? [
-        joinPackage(at("node_modules/zod/index.js"), at(".cache/node_modules/zod-joined")),
-        joinCommonJs(at("node_modules/@nats-io"), nats, at(".cache/node_modules/nats-joined")),
-      ]
+    ? [joinPackage(at("node_modules/zod/index.js"), at(".cache/node_modules/zod-joined"))]
     : []),
 ]);
 const loader = new URL("test/suite/load-joined.mjs", import.meta.url).href;
@@ -66,18 +65,26 @@ const setupFiles = ["test/support/seed.ts", "test/suite/undo.ts", "test/suite/pr
  * The first two leave time for building images.
  */
 const phases: NonNullable<TestProjectInlineConfiguration["test"]>[][] = [
-  [{ name: "waiting", include: waiting, setupFiles, maxWorkers: 10 }],
-  [{ name: "packages", include: besideSources, exclude: elsewhere, setupFiles, maxWorkers: 6 }],
+  [{ name: "waiting", include: waiting, setupFiles, ...filesAtOnce(10, 16) }],
+  [
+    {
+      name: "packages",
+      include: besideSources,
+      exclude: elsewhere,
+      setupFiles,
+      ...filesAtOnce(6, 10),
+    },
+  ],
   // They start no process, and many compute without a pause: no test of a broker runs beside them.
   [{ name: "units", include: brokerless, exclude: waiting, setupFiles }],
   [
-    { name: "frameworks", include: [frameworks], setupFiles, maxWorkers: 4, isolate: true },
+    { name: "frameworks", include: [frameworks], setupFiles, ...filesAtOnce(4, 8), isolate: true },
     {
       name: "mesh",
       include: [acrossPackages],
       exclude: [containers, frameworks, conformance, ...elsewhere],
       setupFiles,
-      maxWorkers: 4,
+      ...filesAtOnce(4, 8),
     },
   ],
   [{ name: "conformance", include: [conformance], setupFiles }],
@@ -128,10 +135,10 @@ export default defineConfig({
         projects.map((test) => ({ extends: true, test: { ...test, sequence: { groupOrder } } })),
     ),
     // These end what hangs; a bound that a test is about stands in that test.
-    testTimeout: 120_000,
-    hookTimeout: 120_000,
+    testTimeout: scaled(120_000),
+    hookTimeout: scaled(120_000),
     maxWorkers: 3,
     isolate: false, // a new worker costs more than most files: it loads the packages, and runs them unoptimised
-    expect: { poll: { timeout: 15_000, interval: 20 } },
+    expect: { poll: { timeout: scaled(15_000), interval: 20 } },
   },
 });

@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { Project } from "../distribution/install/project.ts";
-import { joinCommonJs, joinPackage } from "./join.ts";
+import { joinPackage } from "./join.ts";
 
 test("joined sources exist once, however they are imported, and follow each change", async () => {
   using project = new Project();
@@ -28,24 +28,20 @@ test("joined sources exist once, however they are imported, and follow each chan
   }
 });
 
-test("joined CommonJS packages exist once for those who import them and those who require them", async () => {
-  using project = new Project();
-  project.write("node_modules/@some/base/index.js", "exports.shared = new Error();");
-  project.write(
-    "node_modules/@some/top/index.js",
-    'module.exports = { ...require("@some/base") };',
-  );
-  project.write("other.cjs", 'exports.same = require("@some/base").shared;');
-  project.write(
-    "main.mjs",
-    `import { shared } from "@some/top";
-     import { same } from "./other.cjs";
-     console.log([shared === same, shared.stack.includes("joined.cjs")].join());`,
-  );
-  const [scope, cache] = [project.path("node_modules/@some"), project.path("cache")];
-  const joined = await joinCommonJs(scope, ["@some/base", "@some/top"], cache);
-  const said = execFileSync(process.execPath, ["-C", "plexus-source", project.path("main.mjs")], {
-    env: { ...process.env, JOINED_SOURCES: JSON.stringify([joined]) },
-  });
-  expect(String(said)).toBe("true,true\n");
-});
+test.runIf(process.env["JOINED_SOURCES"] !== "[]")(
+  "a process loads the joined NATS clients, which share one core",
+  () => {
+    const program = `
+    import { errors } from "@nats-io/nats-core";
+    import { connect } from "@nats-io/transport-node";
+    import { jetstream } from "@nats-io/jetstream";
+    const refusal = await connect({ servers: "a", port: 1 }).catch((error) => error);
+    const misuse = await Promise.try(jetstream, {}, { apiPrefix: "" }).catch((error) => error);
+    const joined = [refusal, misuse].flatMap(({ stack }) => stack.match(/[\\w-]+(?=-joined)/g));
+    console.log(refusal instanceof errors.InvalidArgumentError, ...new Set(joined));`;
+    const args = ["-C", "plexus-source", "--input-type=module", "--eval", program];
+    expect(String(execFileSync(process.execPath, args))).toBe(
+      "true nats-core transport-node jetstream\n",
+    );
+  },
+);

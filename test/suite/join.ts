@@ -2,14 +2,19 @@
 // statically is joined into one file; load-joined.mjs then serves each of those sources as a re-export of it, so each module exists once.
 import { createHash } from "node:crypto";
 import * as fs from "node:fs";
-import { createRequire } from "node:module";
 import { dirname, join, relative } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build, type BuildOptions, type Plugin } from "rolldown";
 
 const UNUSED_MS = 6 * 3_600_000;
 /** Libraries of many files, which keep no state that Plexus shares with other importers. */
-const INLINED = new Set(["pino", "prom-client", "diff"]);
+const INLINED = new Set([
+  "pino",
+  "prom-client",
+  "diff",
+  "@msgpack/msgpack",
+  "@cfworker/json-schema",
+]);
 /** V8 then compiles every function at once, so that Node's compile cache holds them all. */
 const COMPILE_ALL = "//# allFunctionsCalledOnLoad";
 const LOCK_FILE = join(import.meta.dirname, "..", "..", "package-lock.json");
@@ -18,6 +23,8 @@ const LOCK_FILE = join(import.meta.dirname, "..", "..", "package-lock.json");
 const staticOnly: Plugin = {
   name: "static-only",
   resolveId(specifier, importer, { kind }) {
+    // The NATS clients share the classes of their core, which is joined by itself.
+    if (specifier.startsWith("@nats-io/nats-core")) return { id: specifier, external: true };
     if (importer === undefined || importer.includes("/node_modules/")) return undefined;
     if (kind !== "dynamic-import" && INLINED.has(specifier)) return undefined;
     if (!specifier.startsWith(".")) return { id: specifier, external: true };
@@ -42,44 +49,6 @@ const staticOnly: Plugin = {
 export function joinPackage(entry: string, cache: string): Promise<[string, string]> {
   const index = fs.realpathSync(entry);
   return once(dirname(index), cache, (scratch, result) => write(index, scratch, result));
-}
-
-/**
- * The same for the CommonJS packages in the folder `scope`, which require each other.
- * @param entries every name by which other packages import them, so that each module exists once
- */
-export function joinCommonJs(
-  scope: string,
-  entries: readonly string[],
-  cache: string,
-): Promise<[string, string]> {
-  const sources = fs.realpathSync(scope);
-  const require = createRequire(join(sources, "index.js"));
-  return once(sources, cache, async (scratch, result) => {
-    const files = entries.map((name) => require.resolve(name));
-    const input = join(scratch, "entries.cjs");
-    const requires = files.map((file) => `() => require(${JSON.stringify(file)})`);
-    fs.writeFileSync(input, `module.exports = [${requires.join()}];`);
-    await build({
-      input,
-      platform: "node",
-      tsconfig: false,
-      treeshake: false,
-      logLevel: "silent",
-      output: { file: join(scratch, "joined.cjs"), format: "cjs", comments: false, strict: true },
-    });
-    for (const [at, file] of files.entries()) {
-      const facade = join(scratch, `${relative(sources, file)}.js`);
-      const lines = [
-        `const require = process.getBuiltinModule("node:module").createRequire(import.meta.url);`,
-        `const all = require(${JSON.stringify(join(result, "joined.cjs"))})[${at}]();`,
-        `export const { ${Object.keys(require(file) as object).join()} } = all;`,
-        `export { all as default, all as "module.exports" };`,
-      ];
-      fs.mkdirSync(dirname(facade), { recursive: true });
-      fs.writeFileSync(facade, lines.join("\n"));
-    }
-  });
 }
 
 async function once(

@@ -3,7 +3,7 @@ import { WAITING } from "./waiting.ts";
 
 /** Files that take far longer than their size suggests, which is all that vitest knows of them in a new clone. */
 const LONG = [
-  /test\/(?:distribution\/install|upgrade|chaos)\//,
+  /test\/(?:distribution\/install|upgrade|chaos|conformance|interop\/(?:llama|python))\//,
   /test\/e2e\/(?:trading|crew|cli-dev|cli-input)/,
   /\/(?:task-cluster|resume|cluster|rotation|matrix|conformance|demo)\.test/,
   /test\/(?:features\/console\/pages|e2e\/guides)/,
