@@ -10,9 +10,10 @@ import { moveQueued } from "../../../packages/mesh/src/durable/tasks/requeue.ts"
 import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
 import { fired, gate, inTurn, silent, upTo, useMeshes } from "../../support/mesh.ts";
 import { startSecured } from "../../support/secured.ts";
+import { scaled } from "../../support/time.ts";
 
 const meshes = useMeshes();
-const durable = { retry: { attempts: 2, first: 1, max: 1 }, ackWait: "10s" } as const;
+const durable = { retry: { attempts: 2, first: 1, max: 1 }, ackWait: scaled(10_000) } as const;
 const Desk = agent("desk", {
   capabilities: { run: { input: z.void(), output: z.unknown(), durable } },
 });
@@ -26,14 +27,17 @@ async function start(run: (mesh: Mesh, context: TaskContext) => unknown) {
   return { mesh, task: await mesh.submit(Desk, "run", undefined) };
 }
 
-/** Runs `work` on a new connection, and counts its reads of the inbox. */
+/** Runs `work` on a new connection, and counts its reads of the inbox. A host reads all of it when a task begins to wait. */
 async function counted<T>(work: (mesh: Mesh) => Promise<T>) {
-  const [mesh, nats] = [await meshes.join(), await meshes.nats()];
-  const reads = nats.subscribe(`$JS.API.STREAM.MSG.GET.KV_${meshes.name}-+questions`);
+  const [mesh, nats] = [await meshes.join({ inboxPrefix: "_COUNTED" }), await meshes.nats()];
+  let reads = 0;
+  nats.subscribe(`$JS.API.STREAM.MSG.GET.KV_${meshes.name}-+questions`, {
+    callback: (_, { reply }) => void (reply?.startsWith("_COUNTED.") && reads++),
+  });
   await nats.flush();
   const result = await work(mesh);
   await nats.flush();
-  return { result, reads: reads.getReceived() };
+  return { result, reads };
 }
 
 async function why(id: string) {
@@ -142,7 +146,9 @@ describe("why reads the whole inbox, and misses no question, for a task", () => 
     await using proxy = await startProxy({ target: meshes.broker.url });
     const [first, second] = [await meshes.join({ servers: proxy.url }), await meshes.join()];
     const Quick = agent("quick", {
-      capabilities: { run: { input: z.void(), output: z.string(), durable: { ackWait: "1s" } } },
+      capabilities: {
+        run: { input: z.void(), output: z.string(), durable: { ackWait: scaled(1_000) } },
+      },
     });
     const [began, posted, ended] = [gate(), gate(), gate()];
     await first.host(Quick, { run: () => (began.open(), ended.opened.then(() => "first")) });
@@ -238,5 +244,6 @@ test("a new process answers a question, and posts one for a tenant, without read
   const options = { key: "Ship?", tenant: "acme" };
   const posting = await counted(({ questions }) => questions.post("Ship?", options));
   expect([answering.result.state, posting.result.id]).toEqual(["answered", id]);
+  expect(Math.min(answering.reads, posting.reads)).toBeGreaterThan(0);
   expect(Math.max(answering.reads, posting.reads)).toBeLessThan(10);
 });
