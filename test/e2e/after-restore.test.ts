@@ -15,6 +15,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { untilJobs } from "../support/jobs.ts";
 import { inTurn, silent, upTo } from "../support/mesh.ts";
+import { scaled } from "../support/time.ts";
 
 /** Runs `before` and `after` on two brokers. The second has only what the first had when `before` called `backUp`. */
 async function acrossRestore<T>(
@@ -60,7 +61,7 @@ async function serveSupport(mesh: Mesh) {
     model,
     tools: [tool("pay", spec), tool("refund", { ...spec, approve: true })],
   });
-  const served = await serve(mesh, support, { lease: "1s" });
+  const served = await serve(mesh, support, { lease: scaled(1_000) });
   return {
     keys,
     next,
@@ -104,7 +105,7 @@ const serveMiner = async (mesh: Mesh, run: () => unknown, steps: ScriptStep[]) =
   const dig = tool("dig", { description: "Digs", input: z.object({}), background: true, run });
   const model = scriptedModel([...steps, "Done.", "Done."]);
   const miner = assistant("miner", { model, tools: [dig], reminders: true, title: false });
-  const served = await serve(mesh, miner, { lease: "1s", drainTimeout: "100ms" });
+  const served = await serve(mesh, miner, { lease: scaled(1_000), drainTimeout: "100ms" });
   return { chat: conversation(mesh, miner, "chat"), [Symbol.asyncDispose]: () => served.drain() };
 };
 
@@ -160,7 +161,7 @@ test("the effects of a task and of a run have the same keys after a restore, how
   };
   await acrossRestore(
     async (mesh, backUp, servers) => {
-      await hostGraph(mesh, graph, { lease: "1s" });
+      await hostGraph(mesh, graph, { lease: scaled(1_000) });
       await remoteGraph(mesh, graph).invoke({}, { thread: "t" });
       const { id } = await mesh.submit(Shop, "order", undefined);
       await effects(servers, { max_age: 86_400e9 }); // as earlier releases have set it
@@ -170,7 +171,7 @@ test("the effects of a task and of a run have the same keys after a restore, how
     },
     async (mesh, task, servers) => {
       expect((await effects(servers)).max_age).toBe(0);
-      await hostGraph(mesh, graph, { lease: "1s" });
+      await hostGraph(mesh, graph, { lease: scaled(1_000) });
       await finish(mesh, task);
       expect(keys.slice(2)).toEqual(keys.slice(0, 2));
     },

@@ -14,6 +14,7 @@ import { silent } from "../support/mesh.ts";
 import { deployment, useModels } from "../support/models.ts";
 import { startSecured } from "../support/secured.ts";
 import { sized } from "../support/size.ts";
+import { scaled } from "../support/time.ts";
 
 const models = useModels();
 const PATIENT = { timeout: 60_000, interval: 100 };
@@ -23,7 +24,7 @@ let home: string;
 beforeAll(async () => void (home = await mkdtemp(join(tmpdir(), "plexus-backup-"))));
 afterAll(() => rm(home, { recursive: true, force: true }));
 
-const durable = { ackWait: "2s" } as const;
+const durable = { ackWait: scaled(2_000) } as const;
 const Desk = agent("desk", {
   capabilities: {
     echo: { input: z.string(), output: z.string(), durable },
@@ -33,7 +34,7 @@ const Desk = agent("desk", {
 });
 const Till = entity("till", {
   partitions: 1,
-  lease: "2s",
+  lease: scaled(2_000),
   state: z.array(z.number()),
   initial: [],
   events: { paid: z.number() },
@@ -85,7 +86,7 @@ async function serve(mesh: Mesh) {
     },
     BRIEF,
   );
-  await hostGraph(mesh, review, { ...BRIEF, lease: "2s" });
+  await hostGraph(mesh, review, { ...BRIEF, lease: scaled(2_000) });
   await mesh.hostWorkspaces();
   const server = await models.server();
   server.always({ kind: "reply", text: "Hi", usage: { inputTokens: 1, outputTokens: 99 } });

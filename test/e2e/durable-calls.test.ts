@@ -9,6 +9,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { silent, useMeshes } from "../support/mesh.ts";
 import { startSecured } from "../support/secured.ts";
+import { scaled } from "../support/time.ts";
 
 const meshes = useMeshes();
 const PATIENTLY = { timeout: 30_000 };
@@ -66,7 +67,9 @@ test("the next host of a parent awaits the child that a lost host has begun", as
   const [mesh, lost] = [await meshes.join(), await meshes.join({ servers: proxy.url })];
   const [children, ended] = [[] as string[], Promise.withResolvers<string>()];
   await mesh.host(Matcher, { match: (_, { id }) => (children.push(id), ended.promise) });
-  const Brief = agent("desk", { capabilities: { take: { ...job, durable: { ackWait: "2s" } } } });
+  const Brief = agent("desk", {
+    capabilities: { take: { ...job, durable: { ackWait: scaled(2_000) } } },
+  });
   await lost.host(Brief, { take: (line) => lost.get(Matcher).match(line) });
   const task = await mesh.submit(Brief, "take", "a");
   const { streams } = await jetstreamManager(await meshes.nats());

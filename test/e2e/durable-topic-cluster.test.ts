@@ -4,6 +4,7 @@ import { startCluster } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { inTurn, meshName, silent, upTo } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
+import { scaled } from "../support/time.ts";
 import { Entries } from "./agents/entries.ts";
 
 test("a cluster that loses a broker under load loses no event, and stores none twice", async () => {
@@ -25,7 +26,7 @@ test("a cluster that loses a broker under load loses no event, and stores none t
         got.get(account)!.push(n);
         handled++;
       },
-      { name: "ledger", from: "all", ackWait: 2_000 },
+      { name: "ledger", from: "all", ackWait: scaled(2_000) },
     ),
   );
   const each = sized(110, 200);

@@ -4,6 +4,7 @@ import type { NodeProcess } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { inTurn, upTo, useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
+import { scaled } from "../support/time.ts";
 import { startAgent } from "../support/workers.ts";
 import { Entries, Recorder } from "./agents/entries.ts";
 import { readLedger } from "./agents/reading.ts";
@@ -131,7 +132,7 @@ test.each(["SIGKILL", "SIGTERM"] as const)(
     const replayed = new Ledger();
     await reader.subscribe(Entries, ({ account, n }) => ledger.note(account, n), {
       name: "ledger",
-      ackWait: 1_500,
+      ackWait: scaled(1_500),
     });
     await reader.subscribe(Entries, ({ account, n }) => replayed.note(account, n), { from: "all" });
     const stop = publishing(publisher, sized(20, 3));

@@ -8,6 +8,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { silent } from "../support/mesh.ts";
 import { deployment } from "../support/models.ts";
+import { scaled } from "../support/time.ts";
 
 const Notes = topic("notes", { schema: z.string(), durable: true });
 const Pad = entity("pad", {
@@ -114,7 +115,7 @@ test("a full account is named by a lease that is lost, and a budget names the ch
   const groups = { default: { deployments: [deployment(server)] } };
   const llm = await openModels({ fleet: t.mesh, groups, budgets: { mesh: { tokens: 1e7 } } });
   await llm.generate("a", "Hello", { confirm: true });
-  const { signal } = await t.mesh.lease("door", { ttl: "4s" });
+  const { signal } = await t.mesh.lease("door", { ttl: scaled(4_000) });
   await t.fillAccount();
   await llm.generate("a", "Hello");
   await llm[Symbol.asyncDispose]();

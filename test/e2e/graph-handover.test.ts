@@ -16,6 +16,7 @@ import { z } from "zod";
 import { fired, gate, metric, upTo, useMeshes } from "../support/mesh.ts";
 import { joinExposed, ownsAtLeast } from "../support/moving-work.ts";
 import { sized } from "../support/size.ts";
+import { scaled } from "../support/time.ts";
 
 const meshes = useMeshes();
 const Essays = graphContract("essays");
@@ -76,19 +77,19 @@ describe("an owner whose lease has lapsed", () => {
       await paid("tool");
       return String(context.signal.aborted);
     });
-    await hostGraph(host.mesh, graph, { lease: "500ms" });
+    await hostGraph(host.mesh, graph, { lease: scaled(500) });
     const running = invokeAll(await meshes.join(), ["one"]);
     await expect.poll(() => made).toEqual(["model"]);
     await host.proxy.cut();
-    await sleep(1_500);
+    await sleep(scaled(1_500));
     first.open();
-    await sleep(200);
+    await sleep(scaled(200));
     await host.proxy.heal();
     await expect.poll(async () => (await stepsOf(host.mesh, "one"))[0]?.to).toBeGreaterThan(2);
     await host.proxy.cut();
-    await sleep(1_000);
+    await sleep(scaled(1_000));
     later.open();
-    await sleep(500);
+    await sleep(scaled(500));
     expect(made).toEqual(["model"]);
     await host.proxy.heal();
     expect((await running)[0]!.output.log).toEqual(["false", "polished by a"]);
@@ -101,14 +102,14 @@ describe("an owner whose lease has lapsed", () => {
     async (forgettable) => {
       const { answers, calls, begun, paying } = provider();
       const [late, other] = [await joinExposed(meshes, "a"), await meshes.join()];
-      await hostGraph(late.mesh, paying("a", forgettable), { lease: "3s" });
+      await hostGraph(late.mesh, paying("a", forgettable), { lease: scaled(3_000) });
       const running = invokeAll(await meshes.join());
       await begun(THREADS.length);
       late.proxy.hold();
-      await hostGraph(other, paying("b", forgettable), { lease: "3s" });
+      await hostGraph(other, paying("b", forgettable), { lease: scaled(3_000) });
       await ownsAtLeast(other, Essays, ALL / 4, POLL_MS);
       await late.proxy.heal();
-      await sleep(500);
+      await sleep(scaled(500));
       answers.open();
       const logs = (await running).map(({ output }) => output.log);
       expect(new Set(logs.map(([draft]) => draft))).toEqual(new Set(["drafted by a"]));
@@ -122,12 +123,12 @@ describe("an owner whose lease has lapsed", () => {
 async function takenOver(forgettable = false, padding = 0) {
   const [slow, never] = [provider(padding), provider()];
   const [lost, heir] = [await joinExposed(meshes, "a"), await joinExposed(meshes, "b")];
-  await hostGraph(lost.mesh, slow.paying("a", forgettable), { lease: "1s" });
+  await hostGraph(lost.mesh, slow.paying("a", forgettable), { lease: scaled(1_000) });
   const caller = await meshes.join();
   const running = invokeAll(caller, ["one"]);
   await slow.begun(1);
   await lost.proxy.cut();
-  await hostGraph(heir.mesh, never.paying("b", forgettable), { lease: "1s" });
+  await hostGraph(heir.mesh, never.paying("b", forgettable), { lease: scaled(1_000) });
   await never.begun(1);
   return { slow, never, lost, heir, caller, running };
 }
@@ -143,7 +144,7 @@ describe("a host that is taken for lost", () => {
         expect.stringMatching(/^effect model .* executed again/),
       );
       await lost.proxy.heal();
-      await sleep(1_000);
+      await sleep(scaled(1_000));
       expect(slow.calls[0]!.signal.aborted).toBe(false);
       slow.answers.open();
       const [draft] = (await running)[0]!.output.log;
@@ -244,7 +245,7 @@ describe("a drain", () => {
     await hostGraph(b, graph("b"));
     const drained = first.drain();
     await ownsAtLeast(b, Essays, ALL, POLL_MS);
-    await sleep(3_500); // a quarter of the drain's time
+    await sleep(scaled(3_500)); // a quarter of the drain's time
     answers.open();
     await drained;
     for (const { output } of await running) expect(output.log[0]).toBe("drafted by a, sent by b");

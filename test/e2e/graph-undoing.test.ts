@@ -3,9 +3,10 @@ import { startProxy } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
+import { scaled } from "../support/time.ts";
 
 const meshes = useMeshes();
-const LEASE = "1s";
+const LEASE = scaled(1_000);
 
 /** Books, and asks whether that is all right; undoing it asks, too. */
 const booking = (undone: string[]) =>

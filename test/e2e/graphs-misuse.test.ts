@@ -15,9 +15,10 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { gate, upTo, useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
+import { scaled } from "../support/time.ts";
 
 const meshes = useMeshes();
-const LEASE = "1s";
+const LEASE = scaled(1_000);
 
 /** One node, which does what the test says. */
 const one = (name: string, run: (context: NodeContext) => unknown, options?: CompileOptions) =>
@@ -121,7 +122,7 @@ test("an input that waits where a thread was is not executed there when it has m
     new Set((await caller.agents.shards("workflow-asks")).map(({ owner }) => owner));
   const guest = await hostGraph(second, asks, { lease: LEASE, weight: 100 });
   await expect.poll(async () => [...(await owners())].length, { timeout: 30_000 }).toBeLessThan(3);
-  await sleep(3_000);
+  await sleep(scaled(3_000));
   const answer = (thread: string) => graph.invoke(new Command({ resume: 1 }), { thread });
   await each(answer);
   expect(await outcomes(waiting)).toEqual({ waiting: 12 });
@@ -142,7 +143,7 @@ describe("while it is yet to be decided where a run begins, another input", () =
     const routed = new StateGraph({ log: append(z.string()) }, { name: "routed" })
       .addNode("n", async () => (await refused.opened, { log: ["n"] }))
       .addConditionalEdges(START, async () => {
-        await sleep(100);
+        await sleep(scaled(100));
         return "n";
       }, ["n"])
       .addEdge("n", END)

@@ -17,9 +17,10 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { fired, gate, inTurn, upTo, useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
+import { scaled } from "../support/time.ts";
 
 const meshes = useMeshes();
-const LEASE = "1s";
+const LEASE = scaled(1_000);
 
 const steps = () =>
   new StateGraph({ log: append(z.string()), total: sum() }, { name: "steps" })

@@ -7,11 +7,12 @@ import { expect, test } from "vitest";
 import { leaderOf } from "../support/leader.ts";
 import { fired, inTurn, meshName, silent, upTo, useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
+import { scaled } from "../support/time.ts";
 import { startAgent } from "../support/workers.ts";
 
 const meshes = useMeshes();
 
-const TTL_MS = 2_000;
+const TTL_MS = scaled(2_000);
 /** What a take-over may need beyond the ttl. Only the full form has the machine for itself. */
 const SLACK_MS = sized(8_000, 1_000);
 
@@ -54,7 +55,7 @@ test("a holder that ends in an orderly way is replaced at once", async () => {
   await using first = await startLessee(60_000);
   await first.acquired();
   const second = await standBy();
-  await sleep(200);
+  await sleep(scaled(200));
   const ended = Date.now();
   await first.process.kill("SIGTERM");
   expect((await second.acquired()).at - ended).toBeLessThan(SLACK_MS);
@@ -64,11 +65,11 @@ test("a holder that stood still past its ttl finds out that it has lost, and is 
   await using first = await startLessee();
   const { token } = await first.acquired();
   const second = await standBy(60_000);
-  await sleep(200);
+  await sleep(scaled(200));
   await first.process.pause();
   const next = await second.acquired();
   expect(next.token).toBeGreaterThan(token);
-  await sleep(500);
+  await sleep(scaled(500));
   const resumed = Date.now();
   first.process.resume();
   const [, code, held, at] = (await first.process.waitForLine("ended")).split(" ");
@@ -98,7 +99,7 @@ test("each time the leader is killed or stands still another one leads soon afte
   await expect.poll(() => terms.length).toBe(1);
   await inTurn(upTo(failures), async (n) => {
     const { process, token } = terms.at(-1)!;
-    await sleep(500);
+    await sleep(scaled(500));
     const failed = Date.now();
     await (n % 2 === 0 ? process.pause() : process.kill());
     await expect.poll(() => terms.length).toBe(n + 2);
@@ -120,7 +121,7 @@ test("in a cluster a lease outlives the leader of its bucket, and tokens go on r
   const [one, two, three] = cluster.urls as [string, string, string];
   const holder = await join([one, two, three]);
   const waiter = await join([two, three, one]);
-  const lease = await holder.lease("one", { ttl: "20s" });
+  const lease = await holder.lease("one", { ttl: scaled(20_000) });
   const waiting = waiter.lease("one", { wait: "2m" });
   const nats = await connectNats({ servers: [...cluster.urls] });
   stack.defer(() => nats.close());
@@ -128,7 +129,7 @@ test("in a cluster a lease outlives the leader of its bucket, and tokens go on r
   expect(info.config.num_replicas).toBe(3);
   const leader = await leaderOf(cluster, `KV_${mesh}-leases`);
   await cluster.brokers[leader]!.kill();
-  await sleep(22_000); // longer than it lives without a renewal
+  await sleep(scaled(22_000)); // longer than it lives without a renewal
   expect(lease.held).toBe(true);
   await cluster.brokers[leader]!.restart();
   await cluster.ready();

@@ -16,6 +16,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, useMeshes } from "../support/mesh.ts";
 import { ask, refusal, script } from "../support/patterns.ts";
+import { scaled } from "../support/time.ts";
 import { startAgent } from "../support/workers.ts";
 import { haulier, talker } from "./agents/contracts.ts";
 import { desk } from "./agents/desk-graph.ts";
@@ -213,7 +214,7 @@ test("a supervisor that processes of the mesh host: the one that executes it is 
   const run = graph.invoke(ask("Do it all"), { thread: "t", durability: "sync" });
   await reached.opened;
   const second = await meshes.join();
-  await hostGraph(second, desk(second), { lease: "3s" });
+  await hostGraph(second, desk(second), { lease: scaled(3_000) });
   await first.kill("SIGKILL");
   released.open();
   const { output } = await run;

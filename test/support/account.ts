@@ -1,6 +1,7 @@
 import { MeshError, entity, type Duration } from "@plexus/core";
 import type { EntityHandlers, EntityHostOptions, Hosted, Mesh } from "@plexus/mesh";
 import { z } from "zod";
+import { scaled } from "./time.ts";
 
 const declare = (lease: Duration) =>
   entity("account", {
@@ -39,10 +40,10 @@ const declare = (lease: Duration) =>
   });
 
 /** An account whose events number themselves, so that a test can see what was recorded, how often, and in which order. */
-export const Account = declare("1s");
+export const Account = declare(scaled(1_000));
 
 /** The same, whose owners keep their partitions for long however slow the machine is. */
-export const PatientAccount = declare("10s");
+export const PatientAccount = declare(scaled(10_000));
 
 export const accountHandlers: EntityHandlers<typeof Account> = {
   deposit: (input, context) => {

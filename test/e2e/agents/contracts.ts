@@ -1,5 +1,6 @@
 import { agent, topic } from "@plexus/core";
 import { z } from "zod";
+import { scaled } from "../../support/time.ts";
 
 /** Who served a call. */
 const Served = z.object({ pid: z.number(), instance: z.string() });
@@ -30,9 +31,13 @@ export const Blocks = topic("blocks", {
 export const Porter = agent("porter", {
   capabilities: {
     /** Gives the id of its process after so many ms. */
-    carry: { input: z.number(), output: z.number(), durable: { ackWait: 600 } },
+    carry: { input: z.number(), output: z.number(), durable: { ackWait: scaled(600) } },
     /** Ends its process. */
-    poison: { input: z.number(), output: z.number(), durable: { ackWait: 400, deliveries: 2 } },
+    poison: {
+      input: z.number(),
+      output: z.number(),
+      durable: { ackWait: scaled(400), deliveries: 2 },
+    },
   },
 });
 
@@ -67,7 +72,7 @@ export const Researcher = agent("researcher", {
     research: {
       input: z.object({ name: z.string(), dieAt: z.string() }),
       output: z.object({ text: z.string(), steps: z.number() }),
-      durable: { ackWait: "3s", deliveries: 20 },
+      durable: { ackWait: scaled(3_000), deliveries: 20 },
     },
   },
 });
@@ -81,7 +86,7 @@ export const haulier = (name: string) =>
       perform: {
         input: z.object({ parcel: z.string(), ms: z.number() }),
         output: z.number(),
-        durable: { ackWait: 600 },
+        durable: { ackWait: scaled(600) },
       },
       /** Writes `lost <parcel>`. */
       lost: { input: z.string(), output: z.null(), idempotent: true },

@@ -1,6 +1,7 @@
 import { connect, shutdownSignal } from "@plexus/mesh";
 import { END, START, StateGraph, hostGraph } from "@plexus/workflow";
 import { z } from "zod";
+import { scaled } from "../../support/time.ts";
 
 /* Hosts a graph whose second node kills this process before any write can leave it. With `sleeps`, the node first waits for a timer. */
 
@@ -16,6 +17,6 @@ const graph = new StateGraph({ sleeps: z.boolean() }, { name: "crashing" })
   .compile();
 
 await using mesh = await connect({ http: false });
-await hostGraph(mesh, graph, { lease: "500ms" });
+await hostGraph(mesh, graph, { lease: scaled(500) });
 console.log("ready");
 await shutdownSignal();

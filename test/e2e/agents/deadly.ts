@@ -4,6 +4,7 @@ import { connect, shutdownSignal } from "@plexus/mesh";
 import { END, START, StateGraph, hostGraph } from "@plexus/workflow";
 import { z } from "zod";
 import { DEATHS, Harvest, Mill, Sacks, Silo } from "../../support/deadly-work.ts";
+import { scaled } from "../../support/time.ts";
 
 /* Hosts work of several kinds. The piece named `deadly` kills the process. In the first two lives, it gives the others time to begin. */
 
@@ -12,7 +13,7 @@ const isEarly = Number(process.argv[2]) < 2;
 async function work(name: string): Promise<null> {
   writeSync(1, `begun ${name}\n`);
   if (name === "deadly") {
-    if (isEarly) await sleep(2_500);
+    if (isEarly) await sleep(scaled(2_500));
     process.kill(process.pid, "SIGKILL");
   }
   await sleep(isEarly && name !== "ahead" ? 600_000 : 200);
@@ -33,10 +34,10 @@ const order = async (name: string): Promise<string> => {
 await Promise.all([
   mesh.host(Mill, { grind: work, order }),
   mesh.host(Silo, { fill: work }),
-  hostGraph(mesh, graph.compile(), { lease: "1s" }),
+  hostGraph(mesh, graph.compile(), { lease: scaled(1_000) }),
   mesh.subscribe(Sacks, ({ name }) => work(name), {
     name: "carry",
-    ackWait: "2s",
+    ackWait: scaled(2_000),
     maxDeliveries: DEATHS,
   }),
   mesh.journal(Harvest).follow(({ data }) => work(data), { name: "count" }),

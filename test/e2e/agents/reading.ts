@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Mesh } from "@plexus/mesh";
 import { Entries, Recorder } from "./entries.ts";
+import { scaled } from "../../support/time.ts";
 
 /** Reads entries by the name "ledger", and has each recorded. Waits so many ms in each handler, then. */
 export async function readLedger(mesh: Mesh, ms: number): Promise<void> {
@@ -12,6 +13,6 @@ export async function readLedger(mesh: Mesh, ms: number): Promise<void> {
       await recorder.record({ account, n, reader: mesh.client });
       await sleep(ms);
     },
-    { name: "ledger", from: "all", ackWait: 1_500 },
+    { name: "ledger", from: "all", ackWait: scaled(1_500) },
   );
 }

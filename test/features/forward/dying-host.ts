@@ -4,10 +4,13 @@ import { agent, state } from "@plexus/core";
 import { forward } from "@plexus/gateway";
 import { connect } from "@plexus/mesh";
 import { z } from "zod";
+import { scaled } from "../../support/time.ts";
 
 export const Sums = state("sums", { schema: z.number() });
 export const Adder = agent("adder", {
-  capabilities: { add: { input: z.number(), output: z.number(), durable: { ackWait: "1s" } } },
+  capabilities: {
+    add: { input: z.number(), output: z.number(), durable: { ackWait: scaled(1_000) } },
+  },
 });
 
 if (import.meta.main) {

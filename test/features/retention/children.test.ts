@@ -8,12 +8,13 @@ import { z } from "zod";
 import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
 import { silent, useMeshes } from "../../support/mesh.ts";
 import { startSecured } from "../../support/secured.ts";
+import { scaled } from "../../support/time.ts";
 
 const meshes = useMeshes();
 const SOON = { timeout: 15_000 };
 const job = { input: z.string(), output: z.string(), durable: { retry: { attempts: 1 } } };
 const Kiln = agent("kiln", {
-  capabilities: { fire: { ...job, durable: { ...job.durable, ackWait: "2s" } } },
+  capabilities: { fire: { ...job, durable: { ...job.durable, ackWait: scaled(2_000) } } },
 });
 const Orders = topic("orders", { schema: z.string(), durable: true });
 const Studio = agent("studio", {
@@ -83,7 +84,7 @@ test("work without a host keeps the results of its children until it has ended",
   await first.close();
   const fired = await fire(mesh, 2);
   await pruneResults(mesh);
-  await sleep(1_100); // the markers are old now, and only the dead letter keeps them
+  await sleep(scaled(1_100)); // the markers are old now, and only the dead letter keeps them
   await pruneResults(mesh);
   expect(await mesh.tasks.list({})).toEqual([]); // a search takes no copy for a task
 

@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { silent, useMeshes } from "../../../../test/support/mesh.ts";
 import { startSecured } from "../../../../test/support/secured.ts";
+import { scaled } from "../../../../test/support/time.ts";
 import { sessionOf } from "../session-of.ts";
 import { waitingWork } from "./waiting-work.ts";
 
@@ -18,7 +19,7 @@ test("a named subscription whose process is lost with an event in hand has no ho
   const [mesh, lost] = [await meshes.join(), await meshes.join({ servers: proxy.url })];
   const [begun, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const handle = () => (begun.resolve(), ended.promise);
-  await lost.subscribe(Orders, handle, { name: "billing", ackWait: "3s" });
+  await lost.subscribe(Orders, handle, { name: "billing", ackWait: scaled(3_000) });
   await mesh.publish(Orders, 1);
   await begun.promise;
   expect(await waitingWork(mesh)).toEqual([]);

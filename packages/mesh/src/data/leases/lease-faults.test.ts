@@ -11,6 +11,7 @@ import {
   useMeshes,
 } from "../../../../../test/support/mesh.ts";
 import { sized } from "../../../../../test/support/size.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import { connect } from "../../mesh.ts";
 import type { Lease } from "./lease.ts";
 
@@ -56,11 +57,11 @@ describe("a holder that is cut off from the broker", () => {
   test("for less than the time to live keeps the lease", async () => {
     await using proxy = await startProxy({ target: meshes.broker.url });
     const [holder, other] = [await meshes.join({ servers: proxy.url }), await meshes.join()];
-    await using lease = await holder.lease("one", { ttl: "6s" });
+    await using lease = await holder.lease("one", { ttl: scaled(6_000) });
     const waiting = other.lease("one", { wait: "7s" });
-    await sleep(1_700); // the first renewal is due after 2 s
+    await sleep(scaled(1_700)); // the first renewal is due after 2 s
     await proxy.cut();
-    await sleep(500);
+    await sleep(scaled(500));
     await proxy.heal();
     await expect(waiting).rejects.toMatchObject({ code: "TIMEOUT" });
     expect(lease.held).toBe(true);
@@ -69,10 +70,10 @@ describe("a holder that is cut off from the broker", () => {
   test("keeps the lease when renewals arrived whose answers did not", async () => {
     await using proxy = await startProxy({ target: meshes.broker.url });
     const [holder, other] = [await meshes.join({ servers: proxy.url }), await meshes.join()];
-    await using lease = await holder.lease("one", { ttl: "6s" });
+    await using lease = await holder.lease("one", { ttl: scaled(6_000) });
     const waiting = other.lease("one", { wait: "7s" });
     proxy.hold("toClient");
-    await sleep(3_200); // the first renewal is due after 2 s, and times out 1 s later
+    await sleep(scaled(3_200)); // the first renewal is due after 2 s, and times out 1 s later
     await proxy.heal();
     await expect(waiting).rejects.toMatchObject({ code: "TIMEOUT" });
     expect(lease.held).toBe(true);
@@ -85,7 +86,7 @@ test("who waits, and is cut off when the lease is released, gets it when the net
   const [holder, other] = [await meshes.join(), await meshes.join({ servers: proxy.url })];
   const first = await holder.lease("one", { ttl: "1h" });
   const waiting = other.lease("one");
-  await sleep(100);
+  await sleep(scaled(100));
   await proxy.cut();
   await expect.poll(() => other.connected).toBe(false);
   await first.release();
@@ -129,7 +130,7 @@ describe("the process that does not hear that its write has arrived", () => {
   test("has the lease as soon as it can be told", async () => {
     await using proxy = await startProxy({ target: meshes.broker.url });
     const { outcome } = await waitUnheard(proxy, 30_000);
-    await sleep(2_300);
+    await sleep(scaled(2_300));
     await proxy.heal();
     expect(await outcome).toMatchObject({ held: true });
   });
@@ -146,7 +147,7 @@ test("after a long outage, neither a write that arrives late nor a release that 
   await writer.lease("another"); // by now it follows the first one
   slow.hold("toTarget"); // as a cluster without a majority holds a write
   await broken.cut();
-  await Promise.all([first.release(), held.release(), sleep(5_000)]);
+  await Promise.all([first.release(), held.release(), sleep(scaled(5_000))]);
   expect(await waiting).toBe("gave up");
   await Promise.all([slow.heal(), broken.heal()]);
   await writer.lease("behind the write");
@@ -185,12 +186,12 @@ describe("a broker that restarts", () => {
       // Right after the bucket was made, and later.
       const tokens: number[] = [];
       await inTurn([1, 2], async () => {
-        const lease = await one.lease("one", { ttl: "6s" });
-        const waiting = two.lease("one", { ttl: "6s" });
+        const lease = await one.lease("one", { ttl: scaled(6_000) });
+        const waiting = two.lease("one", { ttl: scaled(6_000) });
         await sleep(50);
         await broker.restart({ signal, downMs: 200 });
         await context.expect.poll(() => one.connected && two.connected).toBe(true);
-        await sleep(6_300); // the waiting one would have taken over
+        await sleep(scaled(6_300)); // the waiting one would have taken over
         expect(lease.held).toBe(true);
         expect(lease.signal.aborted).toBe(false);
         await lease.release();
@@ -259,7 +260,7 @@ describe("the bucket", () => {
 
   test("a record that an operator removes is a lease lost", async () => {
     const mesh = await meshes.join();
-    const lease = await mesh.lease("one", { ttl: "3s" });
+    const lease = await mesh.lease("one", { ttl: scaled(3_000) });
     const nats = await meshes.nats();
     await nats.request(`$KV.${meshes.name}-leases.one`, "");
     expect(await fired(lease.signal)).toEqual(lost);
@@ -291,7 +292,7 @@ describe("a new process that does not wait for a whole time to live", () => {
 
 // The tests above try these faults one by one: a cut, silence, lost answers, late writes and a killed broker.
 describe.each(sized([], ["at full size"]))("mixed faults %s", () => {
-  const TTL_MS = 500;
+  const TTL_MS = scaled(500);
   const SECONDS = 8;
 
   test("whatever happens to the network and the broker, no two hold a lease at the same time", async () => {

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { startProxy } from "@plexus/testing";
 import { describe, expect, test } from "vitest";
 import { fired, inTurn, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import type { Mesh } from "../../mesh.ts";
 
 const meshes = useMeshes();
@@ -31,7 +32,7 @@ describe("a lease", () => {
     const [one, two] = [await meshes.join(), await meshes.join()];
     const first = await one.lease("one", { ttl: "1h" });
     const waiting = two.lease("one", { ttl: "1h" });
-    await sleep(200);
+    await sleep(scaled(200));
     await first.release();
     await using second = await waiting;
     expect(second.token).toBeGreaterThan(first.token);
@@ -44,7 +45,7 @@ describe("a lease", () => {
 
   test("outlives its time to live as long as its holder lives", async () => {
     const [one, two] = [await meshes.join(), await meshes.join()];
-    await using lease = await one.lease("one", { ttl: "3s" });
+    await using lease = await one.lease("one", { ttl: scaled(3_000) });
     await expect(two.lease("one", { wait: "4s" })).rejects.toMatchObject({ code: "TIMEOUT" });
     expect(lease.held).toBe(true);
     expect(lease.signal.aborted).toBe(false);
@@ -159,7 +160,7 @@ describe("closing a mesh", () => {
     const first = await one.lease("one", { ttl: "1h" });
     const canceled = one.lease("one").catch((error: unknown) => error);
     const next = two.lease("one");
-    await sleep(100);
+    await sleep(scaled(100));
     await one.close();
     await using lease = await next;
     expect(lease.token).toBeGreaterThan(first.token);
@@ -172,10 +173,10 @@ describe("closing a mesh", () => {
 
 test("a holder whose process stood still knows at once, and no process waits for what it left", async () => {
   const [one, two] = [await meshes.join(), await meshes.join()];
-  const lease = await one.lease("one", { ttl: "3s" });
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3_200); // no timer can fire
+  const lease = await one.lease("one", { ttl: scaled(3_000) });
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, scaled(3_200)); // no timer can fire
   expect(lease.held).toBe(false);
   expect(await fired(lease.signal)).toEqual(FENCED);
-  await using next = await two.lease("one", { wait: 2_500 }); // and not the ttl once more
+  await using next = await two.lease("one", { wait: scaled(2_500) }); // and not the ttl once more
   expect(next.token).toBeGreaterThan(lease.token);
 });

@@ -6,6 +6,7 @@ import { z } from "zod";
 import { upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { untilQuiet } from "../../../../../test/support/quiet-leases.ts";
 import { startSecured } from "../../../../../test/support/secured.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import { sessionOf } from "../../session-of.ts";
 import type { Mesh } from "../../mesh.ts";
 
@@ -15,7 +16,7 @@ const slow = { timeout: 120_000 };
 const Meters = upTo(3).map((n) =>
   entity(`meter-${n}`, {
     partitions: 12,
-    lease: "3s",
+    lease: scaled(3_000),
     state: z.object({}),
     initial: {},
     events: {},

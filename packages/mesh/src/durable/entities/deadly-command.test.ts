@@ -4,6 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { fired, gate, inTurn, useMeshes } from "../../../../../test/support/mesh.ts";
 import { joinExposed, ownsAtLeast } from "../../../../../test/support/moving-work.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 
 const meshes = useMeshes();
 
@@ -14,7 +15,7 @@ const Report = entity("report", {
   fold: {},
   commands: { render: { input: z.null(), output: z.null() } },
   partitions: 1,
-  lease: "1s",
+  lease: scaled(1_000),
 });
 
 /** What becomes of an owner while it executes the command. A guest has handed the partition over before it dies. */

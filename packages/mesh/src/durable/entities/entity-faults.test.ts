@@ -9,6 +9,7 @@ import { startDeposits } from "../../../../../test/support/deposits.ts";
 import { faultsOf, readJournal } from "../../../../../test/support/journal.ts";
 import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { sized } from "../../../../../test/support/size.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import type { Hosted } from "../../hosting/hosting.ts";
 import type { Mesh } from "../../mesh.ts";
 
@@ -57,17 +58,17 @@ describe("an owner that is cut off from the broker", () => {
       const [other, caller] = [await meshes.join(), await meshes.join()];
       await shared(caller, hosted, await hostAccounts(other));
       const load = startDeposits(caller, keys, REST_MS);
-      await sleep(300);
+      await sleep(scaled(300));
       await load.more(100);
       await proxy[fault]();
       await vi.waitFor(async () => {
         const owners = (await caller.agents.shards(Account)).map(({ owner }) => owner);
         expect(owners).not.toContain(hosted.info.instance);
       }, 90_000);
-      await sleep(300);
+      await sleep(scaled(300));
       await proxy.heal();
       await expect.poll(() => cutOff.connected).toBe(true);
-      await sleep(1_500); // it comes back, and is given partitions again
+      await sleep(scaled(1_500)); // it comes back, and is given partitions again
       const answered = await load.end();
       expect(load.longestMs).toBeLessThan(LEASE_MS + sized(5_000, 2_000));
       await expectExactly(caller, answered);
@@ -75,7 +76,7 @@ describe("an owner that is cut off from the broker", () => {
   );
 
   test("for less than its lease goes on as if nothing had been", async () => {
-    const { proxy, mesh } = await hostBehindProxy({ ...Account, leaseMs: 4_000 });
+    const { proxy, mesh } = await hostBehindProxy({ ...Account, leaseMs: scaled(4_000) });
     await using _ = proxy;
     const caller = await meshes.join();
     const load = startDeposits(caller, keys, REST_MS);
@@ -86,7 +87,7 @@ describe("an owner that is cut off from the broker", () => {
       await proxy.cut();
       await proxy.heal();
       await expect.poll(() => mesh.connected).toBe(true);
-      await sleep(300);
+      await sleep(scaled(300));
     });
     await expectExactly(caller, await load.end());
     const epochs = (shards: typeof before) => shards.map(({ epoch }) => epoch);
@@ -107,7 +108,7 @@ test("records whose confirmations are lost are stored once, and keep the order o
     await proxy.cut();
     await proxy.heal();
     await expect.poll(() => mesh.connected).toBe(true);
-    await sleep(150);
+    await sleep(scaled(150));
   });
   await expectExactly(caller, await load.end());
 });
@@ -125,7 +126,7 @@ test("a caller that is cut off repeats its commands, and each is recorded once",
     await proxy.cut();
     await proxy.heal();
     await expect.poll(() => caller.connected).toBe(true);
-    await sleep(200);
+    await sleep(scaled(200));
   });
   await expectExactly(caller, await load.end());
 });
@@ -277,10 +278,10 @@ describe("a command that is asked for by two", () => {
     const first = one.deposit(deposit("a"), { id: "same", signal: giveUp.signal });
     await expect.poll(() => began.mock.calls.length).toBe(1);
     const second = two.deposit(deposit("a"), { id: "same" });
-    await sleep(100);
+    await sleep(scaled(100));
     giveUp.abort();
     await expect(first).rejects.toMatchObject({ code: "CANCELED" });
-    await sleep(100);
+    await sleep(scaled(100));
     end.open();
     expect(await second).toBe(1);
     expect(began).toHaveBeenCalledTimes(1);
@@ -293,7 +294,7 @@ describe("a command that is asked for by two", () => {
       code: expect.stringMatching(/TIMEOUT|DEADLINE/) as string,
     });
     const second = one.deposit(deposit("a"), { id: "same", timeout: "10s" });
-    await sleep(200);
+    await sleep(scaled(200));
     end.open();
     expect(await second).toBe(1);
     expect(began).toHaveBeenCalledTimes(2);
@@ -307,10 +308,10 @@ describe("a command that is asked for by two", () => {
     const giveUp = new AbortController();
     const options = { id: "same", signal: giveUp.signal };
     const both = [one, two].map((ada) => ada.deposit(deposit("never"), options));
-    await sleep(100);
+    await sleep(scaled(100));
     giveUp.abort();
     await Promise.allSettled(both);
-    await sleep(100);
+    await sleep(scaled(100));
     end.open();
     await before;
     expect((await one.read()).moves).toEqual(["before"]);

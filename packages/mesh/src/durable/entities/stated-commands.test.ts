@@ -4,12 +4,13 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, silent, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { startSecured } from "../../../../../test/support/secured.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import type { Mesh } from "../../mesh.ts";
 
 const meshes = useMeshes();
 const Meter = entity("meter", {
   partitions: 1,
-  lease: "1s",
+  lease: scaled(1_000),
   state: z.number(),
   initial: 0,
   events: { drawn: z.number() },

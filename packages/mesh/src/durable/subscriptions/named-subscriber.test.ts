@@ -5,6 +5,7 @@ import { MeshError, agent, topic } from "@plexus/core";
 import { describe, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { fired, gate, silent, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import { drainLimits } from "../../base/drain-limits.ts";
 import type { Mesh } from "../../mesh.ts";
 import type { NamedEventContext } from "../../messaging/topics/stored-event.ts";
@@ -149,7 +150,7 @@ describe("a postponed event", () => {
     const handler = (n: number) => {
       if (got.push(n) === 2) throw later(3_600_000);
     };
-    await mesh.subscribe(Spread, handler, { name: "a", concurrency: 1, ackWait: "2s" });
+    await mesh.subscribe(Spread, handler, { name: "a", concurrency: 1, ackWait: scaled(2_000) });
     for (const n of [0, 1]) await mesh.publish(Spread, n, { key: "1" });
     await expect
       .poll(() => operator.topics.stuck(Spread, "a"))

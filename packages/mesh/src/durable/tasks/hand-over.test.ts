@@ -4,6 +4,7 @@ import { startBroker, startProxy } from "@plexus/testing";
 import { describe, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { fired, gate, inTurn, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import { connect } from "../../mesh.ts";
 
 const meshes = useMeshes();
@@ -14,7 +15,7 @@ const Frail = agent("frail", {
     run: {
       input: z.string(),
       output: z.string(),
-      durable: { deliveries: 1, ackWait: 600 },
+      durable: { deliveries: 1, ackWait: scaled(600) },
     },
   },
 });
@@ -24,7 +25,10 @@ describe("a delivery that is given back", () => {
     await using proxy = await startProxy({ target: meshes.broker.url });
     const [host, client] = [await meshes.join({ servers: proxy.url }), await meshes.join()];
     const ran: string[] = [];
-    const run = { ...Frail.capabilities.run, durable: { deliveries: 1, ackWait: "10s" } } as const;
+    const run = {
+      ...Frail.capabilities.run,
+      durable: { deliveries: 1, ackWait: scaled(10_000) },
+    } as const;
     const Patient = agent("frail", { capabilities: { run } });
     await host.host(
       Patient,
@@ -167,7 +171,7 @@ test("no more is fetched than there are slots, whatever waits", async () => {
   };
   // One slot is kept for the lane that has nothing yet.
   await vi.waitFor(async () => expect(await fetched()).toBeGreaterThanOrEqual(8), 15_000);
-  await sleep(300); // what crossed with the last free slot has been given back
+  await sleep(scaled(300)); // what crossed with the last free slot has been given back
   // Nothing ends meanwhile, so the figures of the two consumers belong together.
   await inTurn(upTo(20), async () => expect(await fetched()).toBeLessThanOrEqual(9));
   end.open();

@@ -2,6 +2,7 @@ import { MeshError, agent } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import type { SubmitOptions } from "./submit-options.ts";
 
 const meshes = useMeshes();
@@ -17,7 +18,7 @@ const Desk = agent("desk", {
     buy: {
       input: Order,
       output: z.int(),
-      durable: { retry: { attempts: 2, first: 5, max: 5 }, ackWait: 600 },
+      durable: { retry: { attempts: 2, first: 5, max: 5 }, ackWait: scaled(600) },
     },
   },
 });

@@ -3,6 +3,7 @@ import { MeshError, agent } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 
 const meshes = useMeshes();
 
@@ -80,7 +81,7 @@ test("a task submitted by name leaves its tenant's queue as the contract made it
       run: {
         input: z.number(),
         output: z.number(),
-        durable: { ackWait: "20s", tenantConcurrency: 1 },
+        durable: { ackWait: scaled(20_000), tenantConcurrency: 1 },
       },
     },
   });
@@ -91,5 +92,5 @@ test("a task submitted by name leaves its tenant's queue as the contract made it
   expect(await (await stranger.tasks.submitByName("slow", "run", 2, options)).result()).toBe(2);
   const manager = await jetstreamManager(await meshes.nats());
   const { config } = await manager.consumers.info(`${meshes.name}-tasks`, "slow~run~normal~acme");
-  expect(config).toMatchObject({ ack_wait: 18e9, max_ack_pending: 1 }); // 0.9 of what it says
+  expect(config).toMatchObject({ ack_wait: scaled(18_000) * 1e6, max_ack_pending: 1 }); // 0.9 of what it says
 });

@@ -2,12 +2,13 @@ import { agent } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 
 const meshes = useMeshes();
 
 const Desk = agent("desk", {
   capabilities: {
-    run: { input: z.number(), output: z.string(), durable: { ackWait: 500 } },
+    run: { input: z.number(), output: z.string(), durable: { ackWait: scaled(500) } },
   },
 });
 

@@ -6,11 +6,12 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { sized } from "../../../../../test/support/size.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import type { Mesh } from "../../mesh.ts";
 
 const meshes = useMeshes();
 
-const quick = { retry: { attempts: 3, first: 5, max: 20 }, ackWait: 600 } as const;
+const quick = { retry: { attempts: 3, first: 5, max: 20 }, ackWait: scaled(600) } as const;
 const Desk = agent("desk", {
   capabilities: { run: { input: z.string(), output: z.unknown(), durable: quick } },
 });
@@ -121,11 +122,11 @@ describe("the lane of a tenant", () => {
     const [one, two, client] = [await meshes.join(), await meshes.join(), await meshes.join()];
     let executions = 0;
     const Patient = agent("desk", {
-      capabilities: { run: { ...Desk.capabilities.run, durable: { ackWait: "9s" } } },
+      capabilities: { run: { ...Desk.capabilities.run, durable: { ackWait: scaled(9_000) } } },
     });
     const run = async (input: string): Promise<string> => {
       executions++;
-      await sleep(2_000); // Desk says 600 ms
+      await sleep(scaled(2_000)); // Desk says 600 ms
       return input;
     };
     await one.host(Patient, { run });
@@ -222,7 +223,7 @@ test("the process that waits for a task that cannot be read goes on waiting, and
   const id = "01ARZ3NDEKTSV4RRFFQ69G5FAV";
   await nats.request(`${meshes.name}.task.desk.run.normal.default.${id}`, "garbage"); // until it is stored
   const waiting = ending(client.tasks.get(id));
-  await sleep(300);
+  await sleep(scaled(300));
   await host.host(Desk, { run: (input) => input });
   expect(await waiting).toBe("BAD_MESSAGE");
 });
@@ -244,7 +245,7 @@ describe("a host behind a slow network", () => {
     const task = await client.submit(Desk, "run", "it");
     await failed.opened;
     expect(await task.cancel()).toBe(true);
-    await sleep(2_500); // the attempt is due; the broker looks at schedules once a second
+    await sleep(scaled(2_500)); // the attempt is due; the broker looks at schedules once a second
     expect(attempts).toEqual([1]);
     expect(await task.status()).toMatchObject({ state: "canceled" });
     await proxy.heal();
@@ -283,7 +284,7 @@ describe("a host behind a slow network", () => {
       },
     });
     expect(await ending(await client.submit(Desk, "run", "it"))).toBe("it");
-    await sleep(1_000); // longer than ackWait
+    await sleep(scaled(1_000)); // longer than ackWait
     expect(attempts).toEqual([1, 2]);
     expect(await metric(host, "plexus_task_surplus_executions_total")).toBe(0);
   });
@@ -375,7 +376,7 @@ describe("a task that two hosts have executed", () => {
       await nats.flush();
       if (other === "after") tell(second);
       await nats.flush();
-      await sleep(100);
+      await sleep(scaled(100));
       tell(first);
       record(second);
       expect(await ended).toBe("first");

@@ -4,13 +4,14 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { fired, gate, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { sized } from "../../../../../test/support/size.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import type { TaskContext } from "../../runtime/handler-context.ts";
 import type { TaskEvent } from "./events.ts";
 
 const meshes = useMeshes();
 
 const Count = z.object({ n: z.number() });
-const quick = { retry: { attempts: 3, first: 5, max: 20 }, ackWait: 600 } as const;
+const quick = { retry: { attempts: 3, first: 5, max: 20 }, ackWait: scaled(600) } as const;
 const Desk = agent("desk", {
   capabilities: {
     run: { input: Count, output: z.number(), durable: quick },

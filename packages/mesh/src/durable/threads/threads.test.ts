@@ -15,6 +15,7 @@ import { z } from "zod";
 import { describeCheckpointer } from "../../../../../test/support/checkpointer-suite.ts";
 import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { sized } from "../../../../../test/support/size.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import type { Mesh } from "../../mesh.ts";
 
 const meshes = useMeshes();
@@ -22,7 +23,7 @@ const CALMLY = { interval: 200 };
 
 const Threads = entity("threads", {
   partitions: 4,
-  lease: "4s",
+  lease: scaled(4_000),
   state: z.null(),
   initial: null,
   events: {},

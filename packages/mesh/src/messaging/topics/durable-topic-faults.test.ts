@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { sized } from "../../../../../test/support/size.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 
 const meshes = useMeshes();
 
@@ -63,7 +64,7 @@ test("a subscriber whose connection breaks goes on, and repeats nothing that it 
       handled++;
       got.set(key, [...(got.get(key) ?? []), n]);
     },
-    { name: "ledger", from: "all", ackWait: 1_000 },
+    { name: "ledger", from: "all", ackWait: scaled(1_000) },
   );
   const keys = upTo(16).map((n) => `key ${n}`);
   const each = sized(40, 100);
@@ -71,7 +72,7 @@ test("a subscriber whose connection breaks goes on, and repeats nothing that it 
   await inTurn(upTo(3), async (round) => {
     await expect.poll(() => handled).toBeGreaterThan(each * (1 + 3 * round));
     await proxy.cut();
-    await sleep(100); // handlers end meanwhile, and cannot tell
+    await sleep(scaled(100)); // handlers end meanwhile, and cannot tell
     await proxy.heal();
   });
   await Promise.all(all);
@@ -85,7 +86,7 @@ test("a subscriber whose connection breaks goes on, and repeats nothing that it 
 
 test("an event that ends every process which takes it is given up without being handled again", async () => {
   const [mesh, nats] = [await meshes.join(), await meshes.nats()];
-  const options = { name: "deadly", from: "all", ackWait: 300, maxDeliveries: 3 } as const;
+  const options = { name: "deadly", from: "all", ackWait: scaled(300), maxDeliveries: 3 } as const;
   const first = await mesh.subscribe(Numbers, () => undefined, options);
   await first.unsubscribe();
   await mesh.publish(Numbers, 1);
@@ -180,11 +181,11 @@ test("two members never work on one partition at a time, however long a handler 
         running--;
         handled++;
       },
-      { name: "one", from: "all", ackWait: 2_000 },
+      { name: "one", from: "all", ackWait: scaled(2_000) },
     ),
   );
   await inTurn(upTo(10), (n) => members[0]!.publish(Numbers, n));
-  await sleep(3_000);
+  await sleep(scaled(3_000));
   expect(handled).toBe(0);
   release.open();
   await expect.poll(() => handled).toBe(10);

@@ -2,6 +2,7 @@ import { topic } from "@plexus/core";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import type { StoredEventContext } from "./stored-event.ts";
 
 const meshes = useMeshes();
@@ -293,10 +294,10 @@ describe("a named subscription", () => {
     const ended = gate();
     const slow = async (): Promise<void> => {
       runs++;
-      await sleep(4_500);
+      await sleep(scaled(4_500));
       ended.open();
     };
-    const options = { name: "slow", ackWait: 2_000 };
+    const options = { name: "slow", ackWait: scaled(2_000) };
     await mesh.subscribe(Numbers, slow, options);
     await other.subscribe(Numbers, slow, options);
     await mesh.publish(Numbers, 1);

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../../../../test/support/mesh.ts";
 import { joinExposed } from "../../../../../test/support/moving-work.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import type { Mesh } from "../../mesh.ts";
 import { sessionOf } from "../../session-of.ts";
 
@@ -11,7 +12,11 @@ const SOON = { timeout: 30_000 };
 const Pages = topic("pages", { schema: z.string(), durable: { partitions: 1 } });
 const Press = agent("press", {
   capabilities: {
-    print: { input: z.string(), output: z.void(), durable: { deliveries: 1, ackWait: "2s" } },
+    print: {
+      input: z.string(),
+      output: z.void(),
+      durable: { deliveries: 1, ackWait: scaled(2_000) },
+    },
   },
 });
 
@@ -21,7 +26,7 @@ async function work(mesh: Mesh, begun: string[]) {
   const subscription = await mesh.subscribe(Pages, print, {
     name: "press",
     maxDeliveries: 1,
-    ackWait: "2s",
+    ackWait: scaled(2_000),
   });
   return () => Promise.all([hosted.drain(), subscription.unsubscribe()]);
 }

@@ -4,6 +4,7 @@ import { startBroker, startProxy, type BrokerOptions } from "@plexus/testing";
 import { describe, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, silent, upTo } from "../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import { resultFields } from "../../durable/tasks/message.ts";
 import { TaskNotificationFeed } from "../../durable/tasks/notifications.ts";
 import { connect } from "../../mesh.ts";
@@ -259,7 +260,7 @@ test("when the broker's storage runs out within a batch, no command is recorded 
   });
   while (!mock.settledResults.some(({ type }) => type === "rejected"))
     if (await settledWithin(Promise.all(adding), 20)) break;
-  await sleep(500);
+  await sleep(scaled(500));
   // A broker that starts finishes the batch that it had begun.
   await broker.restart({ config: limited(100_000_000) });
   restart.isOver = true;
@@ -273,7 +274,7 @@ test("effects that were recorded in batches are not repeated by the host that ta
   const batches = batching();
   const Worker = agent("worker", {
     capabilities: {
-      run: { input: z.number(), output: z.array(z.string()), durable: { ackWait: "1s" } },
+      run: { input: z.number(), output: z.array(z.string()), durable: { ackWait: scaled(1_000) } },
     },
   });
   await using broker = await startBroker(FLUSHING);

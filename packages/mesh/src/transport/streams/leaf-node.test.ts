@@ -5,6 +5,7 @@ import { z } from "zod";
 import { Account, hostAccounts } from "../../../../../test/support/account.ts";
 import { freePort } from "../../../../../test/support/free-port.ts";
 import { meshName, silent, upTo } from "../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import type { Logger } from "../../base/log.ts";
 import { connect, type Mesh } from "../../mesh.ts";
 import { probeBroker } from "../diagnosis/broker-probe.ts";
@@ -179,7 +180,7 @@ describe("a mesh of which a process would keep a part in another domain", () => 
     await using leaf = await startSite("leaf", "plant", hub);
     const mesh = meshName();
     await using stray = await join(leaf, mesh); // no process is there to object
-    const held = await stray.lease("early", { ttl: "3s" });
+    const held = await stray.lease("early", { ttl: scaled(3_000) });
     await using center = await join(hub, mesh, "center");
     const submit = (): Promise<unknown> =>
       center.submit(Desk, "run", 1).then(

@@ -5,6 +5,7 @@ import { MeshError, agent, entity, journal, state, topic } from "@plexus/core";
 import { afterAll, describe, expect, it, onTestFinished } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../test/support/time.ts";
 import { TrustedMesh, rejections } from "../../../../../test/support/trusted.ts";
 import type { Context, Mesh } from "../../index.ts";
 
@@ -213,7 +214,7 @@ describe("a mesh whose processes have identities", () => {
 
   it("keeps a task of a role that its host does not know yet, until it does", async () => {
     const Quick = agent("quick", {
-      capabilities: { run: { ...text, durable: { ackWait: "1s" } } },
+      capabilities: { run: { ...text, durable: { ackWait: scaled(1_000) } } },
     });
     await using trusted = new TrustedMesh(meshes.broker.url);
     const host = await trusted.join("host");

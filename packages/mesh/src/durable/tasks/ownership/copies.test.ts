@@ -5,12 +5,13 @@ import { startProxy } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, useMeshes } from "../../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../../test/support/time.ts";
 import { envelopeBytes, readEnvelope } from "../../../runtime/stored-envelope.ts";
 import { RECHECK, taskFields } from "../message.ts";
 
 const meshes = useMeshes();
 
-const durable = { retry: { attempts: 3, first: 5, max: 20 }, ackWait: 1_500 } as const;
+const durable = { retry: { attempts: 3, first: 5, max: 20 }, ackWait: scaled(1_500) } as const;
 const Till = agent("till", {
   capabilities: { charge: { input: z.number(), output: z.number(), durable } },
 });

@@ -3,6 +3,7 @@ import { startProxy } from "@plexus/testing";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { gate, metric, upTo, useMeshes } from "../../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../../test/support/time.ts";
 import type { Mesh } from "../../../mesh.ts";
 import { sessionOf } from "../../../session-of.ts";
 import { laneName } from "../../../transport/tasks/task-lane.ts";
@@ -10,7 +11,7 @@ import { TaskWorker } from "../workers/worker.ts";
 import { WorkerPeers } from "./worker-peers.ts";
 
 const meshes = useMeshes();
-const durable = { ackWait: "30s", deliveries: 2 } as const;
+const durable = { ackWait: scaled(30_000), deliveries: 2 } as const;
 const Kiln = agent("kiln", {
   capabilities: { fire: { input: z.number(), output: z.string(), durable } },
 });
@@ -125,7 +126,7 @@ test("a broker that is behind with heartbeats makes no handler start beside a sl
   await nextRelease(async () => {
     proxy.hold();
     publish(`$JS.ACK.${store.tasks}.${LANE}.1.${sequence}.1.0.0`, Buffer.from("-NAK"));
-    await sleep(1_500); // three times the wait for a hung host
+    await sleep(scaled(1_500)); // three times the wait for a hung host
     await proxy.heal();
   });
   door.open();

@@ -3,6 +3,7 @@ import { startProxy } from "@plexus/testing";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { gate, useMeshes } from "../../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../../test/support/time.ts";
 import type { Mesh } from "../../../mesh.ts";
 import type { TaskContext } from "../../../runtime/handler-context.ts";
 import { sessionOf } from "../../../session-of.ts";
@@ -16,7 +17,9 @@ import { WorkerPeers } from "./worker-peers.ts";
 
 const meshes = useMeshes();
 const Till = agent("till", {
-  capabilities: { charge: { input: z.number(), output: z.void(), durable: { ackWait: "1s" } } },
+  capabilities: {
+    charge: { input: z.number(), output: z.void(), durable: { ackWait: scaled(1_000) } },
+  },
 });
 const LANE = laneName({
   agent: "till",
@@ -134,6 +137,6 @@ test("a host stays in doubt while the broker's answers are older than its heartb
   const peers = beat.mock.contexts[0] as WorkerPeers;
   const { lapses } = peers;
   // The answers keep coming, so only the first of them follows a silence.
-  two.proxy.delay(600);
+  two.proxy.delay(scaled(600));
   await expect.poll(() => peers.lapses - lapses).toBeGreaterThan(5);
 });

@@ -3,6 +3,7 @@ import { startProxy } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, upTo, useMeshes } from "../../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../../test/support/time.ts";
 import { sendTaskControl } from "../../../runtime/control/control-message.ts";
 import { newId } from "../../../runtime/runtime.ts";
 import { sessionOf } from "../../../session-of.ts";
@@ -15,7 +16,7 @@ import { makeRoom, retire } from "./retirement.ts";
 const meshes = useMeshes();
 const PATIENT = { timeout: 40_000, interval: 50 };
 const SLOW = { timeout: 90_000 };
-const durable = { ackWait: "60s" } as const;
+const durable = { ackWait: scaled(60_000) } as const;
 const Till = agent("till", {
   capabilities: { charge: { input: z.number(), output: z.number(), durable } },
 });
@@ -77,9 +78,9 @@ test.each(["keeps the original", "has purged the original"])(
     await open(POOLED);
     await (await meshes.join()).host(Till, handlers);
     await expect.poll(pool, PATIENT).toMatchObject({ working: 1 });
-    await sleep(1_500); // time in which the copy's host would give up on the silent one
+    await sleep(scaled(1_500)); // time in which the copy's host would give up on the silent one
     await proxy.heal();
-    await sleep(300);
+    await sleep(scaled(300));
     door.open();
     await task.result();
     await expect.poll(queued, PATIENT).toBe(0);
@@ -112,7 +113,7 @@ test(
     await open({ ...LANE, tenant });
     await expect.poll(() => attempts, PATIENT).toEqual([1]);
     await proxy.heal();
-    await sleep(700); // time in which the late delivery could start
+    await sleep(scaled(700)); // time in which the late delivery could start
     door.open();
     await task.result();
     expect(attempts).toEqual([1]);
@@ -129,7 +130,7 @@ test("a running task that is moved keeps its lane, and runs each attempt once", 
   await open(POOLED);
   await (await meshes.join()).host(Till, handlers);
   await expect.poll(pool, PATIENT).toMatchObject({ working: 1 });
-  await sleep(300); // time in which the copy could start
+  await sleep(scaled(300)); // time in which the copy could start
   door.open();
   await task.result();
   await expect.poll(queued, PATIENT).toBe(0);
@@ -152,7 +153,7 @@ test("a host starts no task from a lane until the last of two deleters is done",
   await expect.poll(load, PATIENT).toMatchObject({ working: 1 });
   retiring(first, true);
   await proxy.heal();
-  await sleep(700); // time in which the task could start
+  await sleep(scaled(700)); // time in which the task could start
   expect(attempts).toEqual([]);
   retiring(second, true);
   expect(await task.result()).toBe(1);
@@ -181,7 +182,7 @@ test.each([LANE, POOLED])(
     late.open();
     await retired;
     await expect.poll(() => store.laneLoad(laneName(lane)), PATIENT).toMatchObject({ working: 1 });
-    await sleep(700); // time in which the second delivery could start
+    await sleep(scaled(700)); // time in which the second delivery could start
     door.open();
     await task.result();
     await expect.poll(queued, PATIENT).toBe(0);
@@ -233,7 +234,7 @@ test(
     proxy.hold("toClient");
     late.open();
     filler.open();
-    await sleep(2_000); // time in which the lender would give up on the slow host
+    await sleep(scaled(2_000)); // time in which the lender would give up on the slow host
     await proxy.heal();
     door.open();
     await parent.result();

@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, metric, upTo, useMeshes } from "../../../../../../test/support/mesh.ts";
 import { sized } from "../../../../../../test/support/size.ts";
+import { scaled } from "../../../../../../test/support/time.ts";
 import type { Mesh } from "../../../mesh.ts";
 import type { TaskHandle } from "../handle.ts";
 
@@ -12,7 +13,7 @@ const meshes = useMeshes();
 const spec = { input: z.number(), output: z.number() };
 const Tree = agent("tree", {
   capabilities: {
-    count: { ...spec, durable: { ackWait: "20s" } },
+    count: { ...spec, durable: { ackWait: scaled(20_000) } },
     serial: { ...spec, durable: { tenantConcurrency: 1 } },
   },
 });

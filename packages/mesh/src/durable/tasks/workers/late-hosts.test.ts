@@ -4,6 +4,7 @@ import { startProxy } from "@plexus/testing";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { fired, gate, metric, upTo, useMeshes } from "../../../../../../test/support/mesh.ts";
+import { scaled } from "../../../../../../test/support/time.ts";
 import type { Mesh } from "../../../mesh.ts";
 import type { TaskContext } from "../../../runtime/handler-context.ts";
 
@@ -61,7 +62,7 @@ async function twoHosts(ackWait: number, drainTimeout?: number) {
 
 describe("a host that falls silent in the middle of an effect", () => {
   test("keeps the task if it comes back soon, and nothing is paid twice", async () => {
-    await using two = await twoHosts(1_500);
+    await using two = await twoHosts(scaled(1_500));
     two.proxy.hold();
     await expect.poll(() => two.entered).toEqual(["first", "second"]);
     await two.proxy.heal();
@@ -73,7 +74,7 @@ describe("a host that falls silent in the middle of an effect", () => {
   });
 
   test("loses the task if it stays silent; its late result is used, and it begins no further effect", async () => {
-    await using two = await twoHosts(900);
+    await using two = await twoHosts(scaled(900));
     two.proxy.hold();
     two.finish("first");
     await expect.poll(() => two.paid, { timeout: 15_000 }).toContain("second shoots");
@@ -99,7 +100,7 @@ test("a broker that is away for longer than ackWait costs no handler its task", 
   await expect.poll(() => began).toBe(20);
   for (const _ of upTo(2)) {
     await meshes.broker.restart({ downMs: 1_000 });
-    await sleep(2_000);
+    await sleep(scaled(2_000));
   }
   end.open();
   expect(await Promise.all(tasks.map((task) => task.result()))).toEqual(titles);
@@ -108,7 +109,7 @@ test("a broker that is away for longer than ackWait costs no handler its task", 
 
 describe("a drain", () => {
   test("lets begun effects end after its 30 s, and another host continues behind them", async () => {
-    await using two = await twoHosts(3_000);
+    await using two = await twoHosts(scaled(3_000));
     const spec = { input: z.null(), output: z.string(), durable: true } as const;
     const Lab = agent("lab", { capabilities: { nested: spec, plain: spec } });
     const end = gate();
@@ -128,7 +129,7 @@ describe("a drain", () => {
     await two.second.host(Lab, { nested: () => "second", plain: () => "second" });
     const drained = Promise.all([two.hosted.drain(), lab.drain()]);
     expect(await plain.result()).toBe("second");
-    await sleep(500);
+    await sleep(scaled(500));
     two.finish("first");
     end.open();
     await drained;
@@ -138,7 +139,7 @@ describe("a drain", () => {
   });
 
   test("cuts the effect if drainTimeout says so, and the repeat is counted once", async () => {
-    await using two = await twoHosts(3_000, 50);
+    await using two = await twoHosts(scaled(3_000), 50);
     two.finish("second");
     await two.hosted.drain();
     expect(await two.task.result()).toBe("second");
@@ -158,9 +159,9 @@ test("a saturated host leaves tasks with the broker, and takes them once it keep
   }, 1);
   let tasks;
   try {
-    await sleep(1_000);
+    await sleep(scaled(1_000));
     tasks = await Promise.all(upTo(100).map((n) => host.submit(Studio, "film", String(n))));
-    await sleep(2_000);
+    await sleep(scaled(2_000));
   } finally {
     clearInterval(busy);
   }
