@@ -27,11 +27,14 @@ async function start(run: (mesh: Mesh, context: TaskContext) => unknown) {
   return { mesh, task: await mesh.submit(Desk, "run", undefined) };
 }
 
-/** Runs `work` on a new connection, and counts its reads of the inbox. A host reads all of it when a task begins to wait. */
-async function counted<T>(work: (mesh: Mesh) => Promise<T>) {
+/** Runs `work` on a new connection, and counts its own reads, by default of the inbox. Hosts read the same streams meanwhile. */
+async function counted<T>(
+  work: (mesh: Mesh) => Promise<T>,
+  subject = `$JS.API.STREAM.MSG.GET.KV_${meshes.name}-+questions`,
+) {
   const [mesh, nats] = [await meshes.join({ inboxPrefix: "_COUNTED" }), await meshes.nats()];
   let reads = 0;
-  nats.subscribe(`$JS.API.STREAM.MSG.GET.KV_${meshes.name}-+questions`, {
+  nats.subscribe(subject, {
     callback: (_, { reply }) => void (reply?.startsWith("_COUNTED.") && reads++),
   });
   await nats.flush();
@@ -228,12 +231,9 @@ test("why of an event's task reads no thread of a graph", async () => {
   await mesh.publish(Orders, "lamp");
   await expect.poll(() => mesh.tasks.list({ state: "completed" })).toHaveLength(1);
   const [task] = await mesh.tasks.list({ state: "completed" });
-  const nats = await meshes.nats();
-  const pages = nats.subscribe(`$JS.API.DIRECT.GET.${meshes.name}-journal`);
-  await nats.flush();
-  expect((await explain(await meshes.join(), task!.id)).state).toBe("completed");
-  await nats.flush();
-  expect(pages.getReceived()).toBe(0);
+  const pages = `$JS.API.DIRECT.GET.${meshes.name}-journal`;
+  const { result, reads } = await counted((reader) => explain(reader, task!.id), pages);
+  expect([result.state, reads]).toEqual(["completed", 0]);
 });
 
 test("a new process answers a question, and posts one for a tenant, without reading the others", async () => {
