@@ -12,7 +12,7 @@ import { missingNote, noteFile, standIn, withReferences, type OnReference } from
 type Marked = Attachment & { readonly unchecked?: string };
 
 const count = z.number().nonnegative();
-const tokens = z.object({ likely: count, most: count });
+const tokens = z.object({ likely: count, most: count.optional() });
 const stored = z.object({ at: count, digest: z.string(), bytes: count, tokens });
 /** A snapshot stores the references of a result inside its `output`. */
 const wrappedOutput = z.object({
