@@ -65,3 +65,4 @@ export type {
   StateSpec, TaskState, Topic, TopicPart, TopicSpec, VersionedEvent, Voter, VoterContext,
   VotingRule, WireError,
 } from "@plexus/core";
+export type { WaitingReason } from "@plexus/core";

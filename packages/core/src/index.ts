@@ -281,7 +281,7 @@ export type {
 export { failureFacts, withFacts } from "./outages/failure-facts.ts";
 export { isBadRequest, isUnclear, outageOf } from "./outages/outage.ts";
 export type { ResolvedRetry } from "./resilience/retry.ts";
-export { WAIT_DETAILS, waitReasonOf } from "./failures/classify.ts";
+export { WAIT_DETAILS, reasonAfter, waitReasonOf } from "./failures/classify.ts";
 export type { WaitReason } from "./failures/failure.ts";
 export type { PastFailure } from "./failures/history.ts";
 export { patienceOf, type Caller, type Patience } from "./failures/patience.ts";
@@ -289,7 +289,8 @@ export { inheritUnsafeCall, unsafeCallOf } from "./failures/unsafe-call.ts";
 export { endsAllWork, keptOf, nextAttempt } from "./failures/next-attempt.ts";
 export { giveTurn, keeperOf, turnKeepers } from "./failures/turns.ts";
 export type { ServiceTurn, TurnKeeper } from "./failures/turns.ts";
-export type { CommandWait, NextAttempt, WorkFailure } from "./failures/next-attempt.ts";
+export type { NextAttempt } from "./failures/next-attempt.ts";
+export { waitAfter, type Wait, type WaitingReason } from "./failures/wait.ts";
 export { BatchQueue } from "./resilience/batch-queue.ts";
 export { retrying } from "./resilience/retrying.ts";
 export type { AttemptOutcome, Backoff } from "./resilience/retry.ts";

@@ -23,6 +23,7 @@ import { Halts } from "./runtime/halts.ts";
 import { refreshGauges } from "./hosting/gauges.ts";
 import { Health } from "./runtime/health.ts";
 import { Hosting, type HostingContext } from "./hosting/hosting.ts";
+import { WaitReporter } from "./runtime/held-waits.ts";
 import { Inbox } from "./runtime/inbox.ts";
 import { Leases } from "./data/leases/leases.ts";
 import type { Logger } from "./base/log.ts";
@@ -213,6 +214,7 @@ export class Session extends Features implements HostingContext {
         },
       ),
       chains: undefined!,
+      waits: undefined!,
       domains: undefined!,
       health: new Health(this.directory, metrics, log),
       metrics,
@@ -235,6 +237,7 @@ export class Session extends Features implements HostingContext {
       this.tasks.of(agent).callCounts.add(charge),
     );
     runtime.chains = chains;
+    runtime.waits = new WaitReporter(runtime);
     const personalKeys = new KeyCache(runtime);
     this.personalKeys = runtime.personalKeys = personalKeys;
     const tapListeners = new TapListeners(runtime);

@@ -86,6 +86,14 @@ export const KINDS = {
   },
 } as const satisfies Record<string, HandlerKind>;
 
+const Notes = journal("notes", { events: { asked: z.number() } });
+
+/** It ends with its process and stores nothing, so most rules do not hold for it. */
+export const UNNAMED_FOLLOWER: HandlerKind = {
+  host: (mesh, handler) => mesh.journal(Notes).follow(({ data }, context) => handler(data, context)),
+  send: (mesh, data) => mesh.journal(Notes).append("key", { type: "asked", data }),
+};
+
 export type KindName = keyof typeof KINDS;
 
 /** Checks the kinds side by side. Resolves with the error of each one that fails. */

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { sessionOf } from "../../../packages/mesh/src/session-of.ts";
+import { continueLoop, pausedLoops } from "@plexus/mesh";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { loopLimit } from "../../../packages/mesh/src/runtime/chains/loop-pauses.ts";
 import { useMeshes } from "../../support/mesh.ts";
 import { warningLog } from "../../support/stored-events.ts";
-import { PATIENTLY, failingKinds, type HandlerKind } from "./kinds.ts";
+import { PATIENTLY, UNNAMED_FOLLOWER, failingKinds, type HandlerKind } from "./kinds.ts";
 
 const meshes = useMeshes();
 const RETURNS = 20;
@@ -34,14 +34,16 @@ function shortenLoops(): void {
 
 test("a loop pauses, and goes on as far again when an operator continues it", async () => {
   shortenLoops();
-  const failures = await failingKinds(async (kind) => {
-    const { mesh, handled, pauses, id } = await pausedLoop(kind);
+  const operator = await meshes.join();
+  const continues = async (kind: HandlerKind) => {
+    const { handled, pauses, id } = await pausedLoop(kind);
     const before = handled.length;
-    const order = { loop: id, limit: 2 * RETURNS };
-    await sessionOf(mesh).halting.change("continued", (now = []) => [...now, order]);
+    expect(await pausedLoops(operator)).toContainEqual(expect.objectContaining({ id, returns: RETURNS }));
+    expect(await continueLoop(operator, id)).toBe(2 * RETURNS);
     await vi.waitUntil(() => pauses().length === 2, PATIENTLY);
     expect(handled).toHaveLength(before + RETURNS);
-  });
+  };
+  const [failures] = await Promise.all([failingKinds(continues), continues(UNNAMED_FOLLOWER)]);
   expect(failures).toEqual({});
 });
 

@@ -87,7 +87,7 @@ describe("a turn that nobody waits for", () => {
     trouble = FOR_AN_HOUR;
     await expect(chat.send("Hello?").result).rejects.toMatchObject({ code: "RATE_LIMITED" });
     const remedy = expect.stringContaining("do not run again");
-    await waits().toMatchObject([{ kind: "failed turn", reason: "rate limit", count: 1, remedy }]);
+    await waits().toMatchObject([{ kind: "failed turn", reason: "rate-limit", count: 1, remedy }]);
 
     await chat.send("Invoice 7", EVENT).accepted;
     await untilPostponed();

@@ -1,3 +1,4 @@
+import { fromWireError, reasonAfter, type WaitingReason } from "@plexus/core";
 import type { ConversationEntry, Rating, TurnEndEntry, TurnStatus } from "@plexus/core";
 
 /** How a turn has ended. A `blocked` turn is a completed one whose message or answer a check has blocked. */
@@ -22,6 +23,8 @@ export interface Details {
   readonly outcomes: Partial<Record<TurnEnding, number>>;
   /** The code of the error with which the last turn has ended, if it has failed. */
   failedWith?: string;
+  /** The reason for which other work would wait after that error. */
+  failedFor?: WaitingReason;
   /** True once a person or a model has given the title. */
   isTitled?: true;
   /** The log position of the entry that set the current title. */
@@ -70,8 +73,12 @@ export function applyDetails(
     const [details, ending] = [current(), endingOf(entry)];
     details.outcomes[ending] = (details.outcomes[ending] ?? 0) + 1;
     delete details.renames;
-    if (entry.error) details.failedWith = entry.error.code;
-    else delete details.failedWith;
+    delete details.failedWith;
+    delete details.failedFor;
+    if (entry.error) {
+      details.failedWith = entry.error.code;
+      details.failedFor = reasonAfter(fromWireError(entry.error));
+    }
   } else if (entry.type === "title") {
     const details = current();
     state.title = entry.title;

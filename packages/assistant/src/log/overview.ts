@@ -3,7 +3,8 @@ import {
   isHandoffLock,
   type ThreadClassifier,
   type ThreadIndexing,
-  type WorkFailure,
+  type Wait,
+  waitAfter,
 } from "@plexus/core";
 import { detailsOf, type Details } from "./details.ts";
 import { readState, type ConversationState } from "./state.ts";
@@ -16,7 +17,7 @@ export interface Overview extends Pick<Details, "outcomes" | "metadata"> {
   readonly down: number;
   readonly postponed?: true;
   /** Why the last turn is postponed or has failed. The mesh's list of waiting work reads this and `postponed`. */
-  readonly failure?: WorkFailure | undefined;
+  readonly failure?: Wait | undefined;
 }
 
 /** Builds the overview of a conversation. Returns undefined if the conversation does not exist. */
@@ -37,11 +38,14 @@ export function overviewOf(state: ConversationState): Overview | undefined {
   };
 }
 
-function failureOf(state: ConversationState): WorkFailure | undefined {
+function failureOf(state: ConversationState): Wait | undefined {
   const { postponed } = state.turn ?? {};
-  if (postponed?.until) return { code: postponed.code, ...postponed.refusals };
-  const code = state.turn ? undefined : detailsOf(state).failedWith;
-  return code === undefined ? undefined : { code };
+  if (postponed?.until) {
+    const { code, reason = postponed.waitsFor, refusals } = postponed;
+    return waitAfter({ code, reason, ...refusals });
+  }
+  const { failedWith: code, failedFor: reason } = detailsOf(state);
+  return state.turn || code === undefined ? undefined : waitAfter({ code, reason });
 }
 
 /** The filters that the index for lists knows. Their positions are stored, so the order must not change. */

@@ -72,7 +72,7 @@ function waitingCheck(work: WaitingWork): Check {
     reason === "no host" && topic
       ? `Start a host, or give its successor replaces: "${name}". To remove it and give up its open events: plexus topic remove ${shellWord(topic)} ${name}`
       : undefined;
-  const status = reason === "person" ? "ok" : "warn";
+  const status = reason === "answer" ? "ok" : "warn";
   const title = kind === "failed turn" ? "failed turns" : `waiting ${kind}s`;
   return { check: topic ? check : title, status, detail, remedy: forgotten ?? remedy };
 }

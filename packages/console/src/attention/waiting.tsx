@@ -3,6 +3,7 @@ import { Badge, Command, Table, count, href, type Output } from "../ui/index.ts"
 type Row = Output<"attention/waiting">[number];
 
 function pageOf({ kind, name, topic }: Row): string {
+  if (kind === "follower") return href(["data"], { tab: "journals" });
   if (kind !== "task" && kind !== "event") return href(["agents", name]);
   const [agent, capability] = name.split(".");
   return topic ? href(["topics", topic, name]) : href(["tasks"], { agent, capability });
@@ -36,7 +37,7 @@ export function WaitingTable({ rows, label }: { rows: readonly Row[]; label: str
           title: "Why",
           cell: ({ reason, error }) => (
             <>
-              <Badge tone={reason === "person" ? "warn" : "bad"}>{reason}</Badge>
+              <Badge tone={reason === "answer" ? "warn" : "bad"}>{reason}</Badge>
               <p class="clip" title={error?.message}>
                 {error?.message}
               </p>

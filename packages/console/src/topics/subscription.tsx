@@ -127,10 +127,11 @@ function StuckKeys(address: Address) {
               },
               {
                 title: "Why",
-                cell: ({ reason }) =>
+                cell: ({ waitsFor, reason }) =>
                   reason ? (
                     <span class="clip" title={reason.message}>
-                      {reason.code}: {reason.message}
+                      {waitsFor && `${waitsFor}, `}
+{reason.code}: {reason.message}
                     </span>
                   ) : (
                     "–"

@@ -4,7 +4,6 @@ import { outageOf } from "../outages/outage.ts";
 import type { WorkEnd } from "../resilience/work-end.ts";
 import type { Permit } from "../resilience/deaths.ts";
 import { nextAttempt, type FailedExecution, type NextAttempt } from "./next-attempt.ts";
-import { outageReason } from "./classify.ts";
 import { warnOfRepeat, type RepeatedWork } from "./repeat-warnings.ts";
 import type { PastFailure } from "./history.ts";
 
@@ -122,11 +121,8 @@ export function countPause(
   // The name of an agent or the address of a service may be misspelled.
   const isLogged = !isQueued || waitsFor === "host" || outage !== undefined;
   if (waitsFor === undefined || (beginsWait && isLogged)) logAttempt(log, facts, error, next);
-  // `Retry-After` can make the pause between two attempts last an hour, which an alert must see.
-  if (waitsFor === undefined && outage?.afterMs)
-    return metrics.work.waiting(kind, owner, { ...next, waitsFor: outageReason(outage) });
-  // The length of a queue already shows its ordinary pauses.
-  const isOrdinary = waitsFor === undefined || waitsFor === "answer" || waitsFor === "capacity";
+  // The length of a queue already shows its ordinary pauses, but `Retry-After` can ask for an hour.
+  const isOrdinary = waitsFor ? waitsFor === "answer" || waitsFor === "capacity" : !outage?.afterMs;
   return isQueued && isOrdinary ? undefined : metrics.work.waiting(kind, owner, next);
 }
 

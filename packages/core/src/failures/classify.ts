@@ -112,6 +112,16 @@ export function classify(thrown: ThrownError, now = Date.now()): Failure {
   return { ...facts, kind: "unclear", reason: "provider", evidence };
 }
 
+/** The reason that operators see after a failure. An unclear one may be the request's own fault. */
+export function reasonOf(failure: Failure): WaitReason | "retry" {
+  return "reason" in failure && failure.kind !== "unclear" ? failure.reason : "retry";
+}
+
+/** The reason that `decide` would give, for work that fails at once because a person waits. @internal */
+export function reasonAfter(error: MeshError): WaitReason | "retry" {
+  return reasonOf(classify({ error }));
+}
+
 /** Returns undefined for the failure of a tool that has `wait: 0`. */
 function kindOf(reason: WaitReason, step: StatedWait | undefined) {
   const kind = KIND_OF_REASON[reason] ?? "refusal"; // a later release may send another reason

@@ -1,5 +1,6 @@
 import { MAX_DEATHS } from "../resilience/deaths.ts";
 import { MAX_PUSHBACK_MS } from "../resilience/pushback.ts";
+import { reasonOf } from "./classify.ts";
 import type { Failure, PassingFailure, WaitReason } from "./failure.ts";
 import { countStrays, countWait, type History, type Refusals } from "./history.ts";
 import type { Patience } from "./patience.ts";
@@ -84,9 +85,15 @@ export interface FailedWork extends History {
 
 export type Verdict =
   | { readonly kind: "give up" }
-  | { readonly kind: "retry"; readonly afterMs: number; readonly strays: number | undefined }
+  | {
+      readonly kind: "retry";
+      readonly reason: WaitReason | "retry";
+      readonly afterMs: number;
+      readonly strays: number | undefined;
+    }
   | {
       readonly kind: "wait";
+      readonly reason: WaitReason;
       readonly failure: PassingFailure;
       readonly refusals: Refusals;
       readonly strays: number | undefined;
@@ -106,11 +113,10 @@ export function decide(met: Failure, work: FailedWork): Verdict {
   const action = ACTIONS[failure.kind][work.patience.kind];
   const hasAttempts = work.attempt < work.patience.attempts;
   if (action === "give up") return GIVE_UP;
-  if (action === "retry")
-    return hasAttempts && failure.isRetryable ? { kind: "retry", afterMs: 0, strays } : GIVE_UP;
+  const retry = { kind: "retry", reason: reasonOf(failure), afterMs: 0, strays } as const;
+  if (action === "retry") return hasAttempts && failure.isRetryable ? retry : GIVE_UP;
   const passing = failure as PassingFailure; // the table lets no other failure wait
-  if (action === "retry, then wait" && hasAttempts)
-    return { kind: "retry", afterMs: passing.afterMs ?? 0, strays };
+  if (action === "retry, then wait" && hasAttempts) return { ...retry, afterMs: passing.afterMs ?? 0 };
   return wait(passing, work, strays);
 }
 
@@ -133,7 +139,8 @@ function wait(failure: PassingFailure, work: FailedWork, strays: number | undefi
   if ((refusals.hostsLost ?? 0) >= MAX_DEATHS) return GIVE_UP;
   // The service answers other calls, so a request that fails again after a wait is at fault.
   if (failure.kind === "lone-failure" && refusals.since < work.now) return GIVE_UP;
-  return { kind: "wait", failure, refusals, strays, leftMs: waitLeftMs(failure, refusals, work) };
+  const leftMs = waitLeftMs(failure, refusals, work);
+  return { kind: "wait", reason: failure.reason, failure, refusals, strays, leftMs };
 }
 
 /**

@@ -1,5 +1,6 @@
 import type { Failure, PassingFailure } from "./failure.ts";
 import type { ServiceTurn } from "./turns.ts";
+import type { WaitingReason } from "./wait.ts";
 
 /** The state of consecutive postponements. Keep it with the failure, and pass it back in `history`. */
 export interface Refusals {
@@ -17,6 +18,8 @@ export interface Refusals {
 /** The fields that a piece of work stores with a failure, besides its error. */
 export interface PastFailure extends Partial<Refusals> {
   readonly code?: string;
+  /** @internal Why the work waits for its next attempt. */
+  readonly reason?: WaitingReason | undefined;
   /** Present if a service was down, and the failure has used an attempt. */
   readonly outage?: true | undefined;
   /** Present during a stated outage: the number of unclear failures in a row. */

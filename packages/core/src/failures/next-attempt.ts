@@ -8,6 +8,7 @@ import type { Patience } from "./patience.ts";
 import { pause, untilCheck, type Spread } from "./pause.ts";
 import { RetryPace } from "./retry-pace.ts";
 import { givenTurn, type ServiceTurn } from "./turns.ts";
+import type { WaitingReason } from "./wait.ts";
 
 /** An execution that has failed. */
 export interface FailedExecution extends ThrownError, History {
@@ -23,24 +24,13 @@ export interface NextAttempt {
   /** Present if the work is postponed, which does not use up an attempt. */
   readonly refusals?: Refusals;
   readonly waitsFor?: WaitReason;
+  /** @internal The reason that operators see, also if the failure has used an attempt. */
+  readonly reason?: WaitingReason;
   /** Present during a stated outage. Keep it with the failure, and pass it back in `history`. */
   readonly strays?: number;
   /** @internal Present if the work waits for a shared service. Keep it in the same way. */
   readonly turn?: ServiceTurn;
 }
-
-/** The facts of a failure that tell an operator why work waits. They quote nobody. @internal */
-export interface WorkFailure {
-  readonly code: string;
-  /** How many times in a row the work was postponed. */
-  readonly postponed?: number | undefined;
-  /** When the first of these postponements happened, in ms since the epoch. */
-  readonly since?: number | undefined;
-  readonly outage?: true | undefined;
-}
-
-/** Stored commands of a partition that wait after a failure, or the name of a halted command that holds all of them up. @internal */
-export type CommandWait = (WorkFailure & { readonly count: number }) | { readonly halted: string };
 
 /** The clock, in ms since the epoch, and the chance that {@link nextAttempt} reads. */
 type RetryEnvironment = Partial<Spread & { readonly now: number }>;
@@ -68,9 +58,9 @@ export function nextAttempt(
     given && checkMs !== undefined
       ? { ...given.turn, step: statedWaitOf(failed.error) }
       : undefined;
-  const next = { delayMs, ...keptOf({ strays: verdict.strays, turn }) };
+  const next = { delayMs, ...keptOf({ reason: verdict.reason, strays: verdict.strays, turn }) };
   if (verdict.kind === "retry") return { ...next, attempt: attempt + 1 };
-  return { ...next, attempt, refusals: verdict.refusals, waitsFor: verdict.failure.reason };
+  return { ...next, attempt, refusals: verdict.refusals, waitsFor: verdict.reason };
 }
 
 /** True if the error ends any work that meets it, because running that again would repeat a call. */
@@ -78,13 +68,14 @@ export function endsAllWork(error: MeshError): boolean {
   return forbidsRepeat(classify({ error, accident: true }));
 }
 
-/** Returns the fields that work stores with a failure, so that the next verdict can read them. */
+/** Returns the fields that work stores with a failure, for the next verdict and for operators. */
 export function keptOf({
+  reason,
   refusals,
   strays,
   turn,
-}: Pick<PastFailure, "strays" | "turn"> & Pick<NextAttempt, "refusals">): Partial<
-  Refusals & Pick<NextAttempt, "strays" | "turn">
+}: Pick<PastFailure, "reason" | "strays" | "turn"> & Pick<NextAttempt, "refusals">): Partial<
+  Refusals & Pick<NextAttempt, "reason" | "strays" | "turn">
 > {
-  return { ...refusals, ...(strays !== undefined && { strays }), ...(turn && { turn }) };
+  return { ...(reason && { reason }), ...refusals, ...(strays !== undefined && { strays }), ...(turn && { turn }) };
 }

@@ -21,7 +21,7 @@ export const TRUST_BUCKET = "+trust";
 export const SCHEDULE_BUCKET = "+schedules";
 /** Buckets whose values are never signed or encrypted. They only say which process runs where, and the broker controls that anyway. */
 const PLAIN_BUCKETS = new Set(["registry", "leases", "locks", TRUST_BUCKET]);
-const PLAIN_CONTROL = new Set(["replicas", "domain", "recorded"]);
+const PLAIN_CONTROL = new Set(["replicas", "domain", "recorded", "waits"]);
 const BUCKET = /^(?:\$JS\.[^.]+\.API\.)?(\$KV\.([^.]+)\..+)$/;
 const MARK = "^";
 const PRIORITY = -3; // the index of the priority token in a task's subject, which the broker changes when the task is due

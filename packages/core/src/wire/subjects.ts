@@ -82,6 +82,8 @@ export interface Subjects {
   readonly replicas: string;
   /** The subject on which a process asks whether others keep the mesh in a different JetStream domain. */
   readonly domain: string;
+  /** The subject on which a process asks all others which work waits in their memory. */
+  readonly waits: string;
   /** Messages among the replicas and clients of a replicated machine. */
   replication(machine: string, to: string, from: string): string;
   /** The subject on which an observer asks every process to mirror its messages, except events, to {@link copy}. */
@@ -177,6 +179,7 @@ function subjectsOf(mesh: string, inboxPrefix: string, owner: string | undefined
     stateStored: (state, part) => `${mesh}.stored.state.${state}.${part}`,
     replicas: `${mesh}.ctl.replicas`,
     domain: `${mesh}.ctl.domain`,
+    waits: `${mesh}.ctl.waits`,
     replication: (machine, to, from) => `${mesh}.pbft.${machine}.${to}.${from}`,
     onlookers: `${mesh}.tap`,
     copy: (subject) => `${mesh}.tap.${subject}`,

@@ -11,6 +11,7 @@ import type { FoundTasks, TaskQuery } from "../durable/tasks/search/task-index.t
 import { planRerun } from "../durable/tasks/search/rerun-plan.ts";
 import { reportOn, type TaskReport } from "../durable/tasks/search/task-report.ts";
 import type { FailedWork, WorkOwner } from "../base/failed-work.ts";
+import type { HeldWait } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
 import type { DeadLetters, RetryTerms } from "../durable/dead-letters/dead-letters.ts";
 import { validateTaskId, type TaskHandle } from "../durable/tasks/handle.ts";
@@ -231,6 +232,11 @@ export class MeshTasks {
    */
   get openWork(): OpenWork {
     return this.#session.requireOpen().metrics.work;
+  }
+
+  /** @internal Reports the work that waits in this process, until the returned function is called. */
+  reportWaits(source: () => Iterable<HeldWait>): () => void {
+    return this.#session.requireOpen().waits.add(source);
   }
 
   /** The work of every kind that has failed for good. */

@@ -45,7 +45,7 @@ test("an entity's commands wait for a host, for a service, and for the end of a 
     },
     count() {},
   });
-  await waits().toMatchObject([{ reason: "outage", count: 2, command: "plexus shards shelf" }]);
+  await waits().toMatchObject([{ reason: "provider", count: 2, command: "plexus shards shelf" }]);
   expect(JSON.stringify(await waitingWork(mesh))).not.toContain("secret");
 
   const sender = await meshes.join();

@@ -1,22 +1,19 @@
-import { isFailedWorkAgent, isTopicAgent, mapConcurrently } from "@plexus/core";
+import { isFailedWorkAgent, isTopicAgent, mapConcurrently, type WaitingReason } from "@plexus/core";
 import { ignoring } from "../base/expected-errors.ts";
 import { listeningHosts } from "../durable/listeners/subscription.ts";
 import { withinLimits } from "../durable/tasks/search/capability-limits.ts";
 import { runningTasks, type HostReport } from "../durable/tasks/host-query.ts";
-import { HISTORY, parseHistory } from "../durable/tasks/message.ts";
 import { restsOf } from "../durable/tasks/resting.ts";
-import { isDueLater, waiting } from "../durable/tasks/status.ts";
+import { isDueLater, reasonOf, waiting } from "../durable/tasks/status.ts";
 import type { Mesh } from "../mesh.ts";
 import {
   LATE,
   ORDINARY,
   SHARED,
   commandFor,
-  reasonAfter,
   remedyFor,
   type Share,
   type Survey,
-  type WaitingReason,
   type WorkSource,
 } from "../observation/monitor/wait-reasons.ts";
 import type { Halt } from "../runtime/halts.ts";
@@ -28,7 +25,7 @@ import { noneWithoutStream } from "../transport/jetstream/error.ts";
 import type { TopicLag } from "../transport/stores/topic-status.ts";
 import { LANE_PRIORITIES, addressOf, taskId } from "../transport/tasks/task-lane.ts";
 import { ListenerControl } from "./listeners.ts";
-import { surveyPartitions } from "./waiting-partitions.ts";
+import { surveyProcesses } from "./waiting-in-processes.ts";
 
 /** The work of one source that waits for one reason. */
 export interface WaitingWork extends Share, WorkSource {
@@ -51,8 +48,8 @@ const AT_ONCE = 8;
 const sum = (shares: readonly Share[]) => shares.reduce((all, { count }) => all + count, 0);
 
 /**
- * @internal Lists the tasks, events, commands and turns that wait, with the reason and the remedy, the most first.
- * It covers the topics, queues, entities and assistants that this role may read.
+ * @internal Lists the tasks, events, commands, followers, runs and turns that wait, with the reason and the remedy, the most first.
+ * It covers the topics, queues, entities, journals, graphs and assistants that this role may read.
  * @param known the lags of all subscriptions, if the caller has read them
  */
 export async function waitingWork(mesh: Mesh, known?: readonly TopicLag[]): Promise<WaitingWork[]> {
@@ -77,7 +74,7 @@ export async function waitingWork(mesh: Mesh, known?: readonly TopicLag[]): Prom
     const source = { kind: lag ? "event" : "task", name, topic: lag?.topic } as const;
     return waitsOf(source, survey, holdOf(session, name, lag));
   });
-  for (const { halt, survey, ...source } of await surveyPartitions(mesh))
+  for (const { halt, survey, ...source } of await surveyProcesses(mesh))
     found.push(waitsOf(source, survey, halt && holdBy(halt, "halted")));
   return found.flat().toSorted((a, b) => b.count - a.count);
 }
@@ -135,7 +132,7 @@ function sharesOf(survey: Survey, hold: WaitingReason | undefined): Share[] {
   const stop = hold ?? (hasHost ? undefined : "no host");
   if (stop) return open > running ? [{ reason: stop, count: open - running }] : [];
   // The untried work will meet a failure too if all hosts fail, or if more tasks wait after it than run.
-  const least = survey.rest === "failing" ? 0 : running;
+  const least = survey.rest === "retry" ? 0 : running;
   const shared = [...Map.groupBy(stated, ({ reason }) => reason)]
     .filter(([reason, some]) => SHARED.has(reason) && some.length >= least)
     .toSorted(([, a], [, b]) => b.length - a.length)[0]?.[1][0];
@@ -172,7 +169,7 @@ async function surveyTasks(
   for (const subject of subjects.filter((one) => !isDueLater({ subject: one }))) {
     const run = runs.get(taskId({ subject }));
     if (run === undefined) untaken.push(subject);
-    else if (run.waitsFor) state(run.task, reasonAfter(run.waitsFor), run.waitsFor);
+    else if (run.reason) state(run.task, run.reason, run.waitsFor);
     else if (asleep.has(run.task)) resting += ofTask.get(run.task) ?? 1;
     else running++;
   }
@@ -183,14 +180,14 @@ async function surveyTasks(
     if (dueAt === undefined) oldestAt = Math.min(oldestAt, message.storedAt);
     if (!isDueLater(message)) continue;
     // A task that is scheduled, sleeps or waits for a child does what its program says.
-    if (waitsFor === undefined || waitsFor.code === "WAITING") {
+    const reason = reasonOf(message);
+    if (waitsFor === undefined || reason === undefined) {
       resting += ofTask.get(taskId(message)) ?? 1;
       restsAtBroker = true;
       continue;
     }
-    const last = dueAt === undefined ? undefined : parseHistory(message.header(HISTORY)).at(-1);
     const error = await inWords(runtime.personalKeys, agent, waitsFor);
-    state(taskId(message), reasonAfter(last ?? waitsFor), error);
+    state(taskId(message), reason, error);
   }
   const queued = new Set(subjects.map((subject) => taskId({ subject })));
   for (const { task } of lag?.givenUp ? keys : [])
@@ -209,7 +206,7 @@ async function surveyTasks(
     open: open - resting - (isPartial ? unread : 0),
     running,
     stated,
-    rest: isFailing ? "failing" : lacksSlots ? "too few hosts" : "slow handler",
+    rest: isFailing ? "retry" : lacksSlots ? "too few hosts" : "slow handler",
     isLate: waitedMs > LATE.ms,
     // An entity's host takes the retries of its commands, which are no capability of it.
     hasHost:
@@ -222,11 +219,9 @@ async function surveyTasks(
 async function surveyNamed(mesh: Mesh, lag: TopicLag): Promise<Survey> {
   const { topic, subscription, pending, ackPending, oldestMs, lastActive = 0 } = lag;
   const stuck = ackPending > 0 ? await mesh.topics.stuck(topic, subscription) : [];
-  const stated = stuck.flatMap(({ state, reason: error, waiting: behind }): Share[] => {
-    if (error === undefined) return [];
-    const reason = reasonAfter({ code: error.code, postponed: Number(state === "postponed") });
-    return [{ reason, count: behind + 1, error }];
-  });
+  const stated = stuck.flatMap(({ waitsFor: reason, reason: error, waiting: behind }): Share[] =>
+    reason && error ? [{ reason, count: behind + 1, error }] : [],
+  );
   // The registry does not list subscribers, but a live one takes an event at once.
   const hasHost =
     ackPending > 0

@@ -87,7 +87,7 @@ export interface Chains {
     /** The loop of work that `last` has postponed, if that loop still waits for an operator. */
     pausedAt(place: Pick<Lineage, "loop">, last: PastFailure | undefined): PausedLoop | undefined;
     /** The paused loops whose work this process has lately postponed. */
-    readonly report: { readonly pausedLoops?: readonly PausedLoop[] };
+    readonly paused: PausedLoop[];
   };
 
   /**

@@ -6,6 +6,7 @@ import {
   type MeshError,
   type Subjects,
   type Isolation,
+  type Wait,
 } from "@plexus/core";
 import type { FailedWork, WorkOwner } from "../base/failed-work.ts";
 import type { Auditor } from "./auditor.ts";
@@ -15,7 +16,7 @@ import type { Halts } from "./halts.ts";
 import type { Health } from "./health.ts";
 import type { Inbox } from "./inbox.ts";
 import type { Logger } from "../base/log.ts";
-import type { Chains } from "./message-chains.ts";
+import type { Chains, PausedLoop } from "./message-chains.ts";
 import type { LocalFigures } from "../base/metrics/local-figures.ts";
 import type { Metrics } from "../base/metrics/metrics.ts";
 import type { Link } from "../transport/connection/link.ts";
@@ -108,6 +109,31 @@ export interface OfferedAnswers {
   end(id: string, taken?: boolean): void;
 }
 
+/** An amount of work that waits in the memory of its process. @internal */
+export interface HeldWait extends Wait {
+  readonly kind: "command" | "follower" | "run";
+  /** The entity, the graph, or the journal followed by the follower's name. */
+  readonly name: string;
+  readonly count: number;
+  /** The halted command that holds up the others. */
+  readonly command?: string;
+}
+
+export interface HeldWork {
+  readonly waits: HeldWait[];
+  readonly loops: PausedLoop[];
+}
+
+/** The waits and the paused loops that only their processes know of. */
+export interface HeldWaits {
+  /** Reports what `source` returns, until the returned function is called. */
+  add(source: () => Iterable<HeldWait>): () => void;
+  /** Makes this process answer, so that others learn of its paused loops. */
+  listen(): void;
+  /** Collects the answers of all processes for `withinMs`, or until one `suffices`. */
+  ask(withinMs?: number, suffices?: (answer: HeldWork) => boolean): Promise<HeldWork>;
+}
+
 /** The services that all parts of one mesh connection share. */
 export interface Runtime {
   /** Opens the dead letters of work that is not a task. */
@@ -135,6 +161,7 @@ export interface Runtime {
   /** This process's zone and machine, for preferring nearby instances. Undefined if it was given neither. */
   readonly places: LocalityStats | undefined;
   readonly chains: Chains;
+  readonly waits: HeldWaits;
   readonly emitted: EmittedEvents;
   readonly domains: Domains;
   /** Writes to the audit trail. Undefined if auditing is off in this process. */

@@ -4,7 +4,7 @@ import type {
   Entity,
   IdOfSend,
   MeshError,
-  NextAttempt,
+  NextAttempt, Wait,
   TaskState,
   ThreadKeeper,
   Topic,
@@ -70,6 +70,8 @@ export interface GraphMesh {
       running(kind: string, owner: string): () => void;
       waiting(kind: string, owner: string, pause: NextAttempt): () => void;
     };
+    /** @internal */
+    reportWaits?(source: () => Iterable<Wait & { kind: "run"; name: string; count: number }>): () => void;
   };
   /** @internal */
   readonly idOfSend?: IdOfSend;

@@ -1,4 +1,4 @@
-import { ChurnMap, onAbort, withoutWords } from "@plexus/core";
+import { ChurnMap, MAX_TIMER_MS, onAbort, withoutWords, type NextAttempt, type Wait } from "@plexus/core";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { RunState } from "../model/run.ts";
 import { failure } from "../runner/failure.ts";
@@ -18,6 +18,8 @@ export class UnattendedRuns implements Oversight {
   readonly #plan: CompiledGraph["plan"];
   readonly #callers = new ChurnMap<string, number>();
   readonly #work: NonNullable<GraphMesh["tasks"]>["openWork"];
+  /** The nodes that pause before their next attempt, by thread. */
+  readonly #pauses = new ChurnMap<string, Set<Wait & { end(): void }>>();
   #letters: RunLetters | undefined;
 
   constructor(mesh: GraphMesh, { plan }: CompiledGraph) {
@@ -32,6 +34,7 @@ export class UnattendedRuns implements Oversight {
       this.#retry(ref, signal, id);
     this.#letters = this.#mesh.tasks?.failedWork?.({ kind: "run", owner: this.#plan.name, retry });
     onAbort(until, () => this.#letters?.close());
+    onAbort(until, this.#mesh.tasks?.reportWaits?.(() => this.#waits()) ?? nothing);
   }
 
   /** Counts a caller who waits for a thread's run, until the returned function is called. */
@@ -49,9 +52,34 @@ export class UnattendedRuns implements Oversight {
     return taskOf(thread) === undefined ? "nobody" : "task";
   }
 
-  count(pause?: Parameters<Oversight["count"]>[0]): () => void {
-    const [work, { name }] = [this.#work, this.#plan];
-    return (pause ? work?.waiting("run", name, pause) : work?.running("run", name)) ?? nothing;
+  count(): () => void {
+    return this.#work?.running("run", this.#plan.name) ?? nothing;
+  }
+
+  paused(thread: string, code: string, next: NextAttempt): void {
+    const uncount = this.#work?.waiting("run", this.#plan.name, next);
+    const pauses = this.#pauses.get(thread) ?? new Set();
+    const end = (): void => {
+      clearTimeout(timer);
+      uncount?.();
+      pauses.delete(pause);
+      if (pauses.size === 0) this.#pauses.delete(thread);
+    };
+    const timer = setTimeout(end, Math.min(next.delayMs, MAX_TIMER_MS)).unref();
+    const pause = { reason: next.reason!, code, since: next.refusals?.since, end };
+    this.#pauses.set(thread, pauses.add(pause));
+  }
+
+  ended(thread: string): void {
+    for (const pause of this.#pauses.get(thread) ?? []) pause.end();
+  }
+
+  /** Yields the oldest pause of each run. */
+  *#waits() {
+    for (const [pause] of this.#pauses.values()) {
+      const { reason, code, since } = pause!;
+      yield { kind: "run", name: this.#plan.name, count: 1, reason, code, since } as const;
+    }
   }
 
   async failed(thread: string, state: RunState): Promise<void> {

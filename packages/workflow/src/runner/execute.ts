@@ -126,7 +126,7 @@ export class Execution {
   /** Logs a failed attempt. Skips repeated postponements, and failures that end the run, which the host logs or the caller receives. */
   report(event: Failed): void {
     const pause = this.#pause;
-    if (pause) this.#host.oversight?.count(pause);
+    if (pause) this.#host.oversight?.paused(this.context.thread, event.error.code, pause);
     const beginsWait = this.unattended && this.#located.task.refusedSince === undefined;
     const inner = this.#located.task.undoes !== undefined || this.#id.includes("/");
     const goesOn = event.retryAt !== undefined || event.instead !== undefined;

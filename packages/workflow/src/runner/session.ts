@@ -253,6 +253,7 @@ export class Sessions {
       const left = lost.filter((node) => driver.run.uncompensated.includes(node)).join(", ");
       if (left) this.#warn(thread, `the graph has changed, and could not undo ${left}`);
       const { status, run: id } = driver.run;
+      if (isOver(driver.run) || status === "failed") oversight?.ended(thread);
       if (status !== "failed" && id === reported?.run) await oversight?.continued(thread, id);
       return driver.run;
     } catch (error) {

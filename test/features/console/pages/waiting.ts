@@ -45,7 +45,7 @@ export function waitingPages(openConsole: OpenConsole): void {
     await shown("triage.sort").toMatch(
       /^triage.sort .* 40 outage .*Come back later.*More hosts do not help/,
     );
-    const line = /triage.sort has 40 open events of topic tickets.{customer}: outage/;
+    const line = /triage.sort has 40 open events of topic tickets.{customer}: provider/;
     await expect.poll(async () => (await run("doctor")).stdout, { timeout: 60_000 }).toMatch(line);
     expect((await run("topic", "lag")).stderr).toMatch(line);
     expect((await run("queue", "ls")).stderr).toMatch(line);
@@ -67,7 +67,7 @@ export function waitingPages(openConsole: OpenConsole): void {
       },
     });
     await shown("clerk.file").toMatch(
-      /^clerk.file 2 outage .*\n(.*\n)?clerk.file 1 failing .*No such drawer/m,
+      /^clerk.file 2 provider .*\n(.*\n)?clerk.file 1 retry .*No such drawer/m,
     );
     const Bills = ticketsOf("bills");
     await mesh.host(agent("payer", { capabilities: { pay: { on: Bills } } }), {
@@ -77,7 +77,7 @@ export function waitingPages(openConsole: OpenConsole): void {
       },
     });
     await publish(Bills, 5, 2);
-    await shown("payer.pay").toMatch(/ 3 budget .*\n.* 2 person /);
+    await shown("payer.pay").toMatch(/ 3 budget .*\n.* 2 answer /);
     expect(await t.page.getByText("Nothing needs you now").count()).toBe(0);
     await t.check("waiting-work");
   });

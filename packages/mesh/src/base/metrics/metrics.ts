@@ -1,4 +1,4 @@
-import { ChurnSet, MAX_TIMER_MS, type WaitReason } from "@plexus/core";
+import { ChurnSet, MAX_TIMER_MS, type WaitingReason } from "@plexus/core";
 import { Registry } from "prom-client";
 import {
   fastCounter,
@@ -294,7 +294,7 @@ interface WorkEntry {
 /** A pause before the next execution. No reason means an ordinary retry. @internal */
 export interface Pause {
   readonly delayMs: number;
-  readonly waitsFor?: WaitReason | undefined;
+  readonly reason?: WaitingReason | undefined;
   readonly refusals?: { readonly since: number } | undefined;
 }
 
@@ -322,9 +322,9 @@ export class OpenWork {
   }
 
   /** Counts one piece of waiting work until its pause is over, or until the returned function is called. */
-  waiting(kind: string, owner: string, { delayMs, waitsFor, refusals }: Pause): () => void {
+  waiting(kind: string, owner: string, { delayMs, reason, refusals }: Pause): () => void {
     const since = refusals?.since ?? Date.now();
-    const remove = this.#add({ kind, owner, state: waitsFor ?? "retry", since });
+    const remove = this.#add({ kind, owner, state: reason ?? "retry", since });
     const timer = setTimeout(remove, Math.min(delayMs, MAX_TIMER_MS)).unref();
     return () => {
       clearTimeout(timer);

@@ -16,6 +16,8 @@ import {
   type Handled,
   type AttemptFailure,
   type Scope,
+  type Wait,
+  waitAfter,
 } from "@plexus/core";
 import { isStopped } from "../../runtime/chains/chain-rules.ts";
 import { HandlerContext, type Context, type TaskContext } from "../../runtime/handler-context.ts";
@@ -98,6 +100,8 @@ export class FollowedEvent implements WorkItem<Next> {
   #isBroken = false;
   /** True if the event has just become a doubtful dead letter. */
   #isHeld = false;
+  /** Replaces the wait after the last failure, once the event is given up. */
+  #wait: Wait | undefined;
 
   constructor(
     follower: EventFollower,
@@ -169,6 +173,14 @@ export class FollowedEvent implements WorkItem<Next> {
     this.#wake();
   }
 
+  /** Why the event has not been handled yet. Undefined during its first attempt. */
+  get wait(): Wait | undefined {
+    const { letter, runtime } = this.follower;
+    if (letter && runtime.halts.ofProcess && !this.#scope) return { reason: "halted" };
+    const last = this.history.at(-1);
+    return this.#wait ?? (last && waitAfter(last));
+  }
+
   recall(): Promise<void> | undefined {
     return this.wasInterrupted ? this.records.recall() : undefined;
   }
@@ -225,10 +237,12 @@ export class FollowedEvent implements WorkItem<Next> {
   complete(): Next {
     this.follower.letter?.drop();
     this.records.unpin();
+    this.#wait = undefined;
     return "handled";
   }
 
   async postpone({ code }: MeshError, next: NextAttempt, endWait?: () => void): Promise<Next> {
+    this.#wait = undefined;
     await this.records.postpone(code, next);
     return { pauseMs: next.delayMs, endWait };
   }
@@ -238,6 +252,8 @@ export class FollowedEvent implements WorkItem<Next> {
     const { runtime, owner, stopping, letter, count } = this.follower;
     // No attempt can pass a refused send or a repeated key, and no operator reaches this follower.
     if (!letter && this.#isBroken) throw error;
+    const reason = letter ? "dead letter" : "retry";
+    this.#wait = { reason, code: error.code };
     if (letter && isDoubtful(error)) {
       this.#isHeld = await raceSignal(letter.hold(this.#event, error), stopping);
       if (this.#isHeld) return { pauseMs: 0, endWait: undefined };
@@ -248,7 +264,7 @@ export class FollowedEvent implements WorkItem<Next> {
     if (letter) await raceSignal(letter.store(this.#event.sequence, error, attempts), stopping);
     const isCostly = isDeadly || (isStopped(error) && this.message.lineage);
     const delayMs = isCostly ? STOPPED_MS : RETRY.backoff.maxMs;
-    const stopWaiting = runtime.metrics.work.waiting("follower", owner, { delayMs });
+    const stopWaiting = runtime.metrics.work.waiting("follower", owner, { delayMs, reason });
     const endWait = (): void => {
       stopWaiting();
       // A leader that a deploy stops leaves that try to the next one, whose code may be mended.
@@ -267,8 +283,9 @@ export class FollowedEvent implements WorkItem<Next> {
     this.#isHeld = false;
     const mayBeHeld = letter !== undefined && (wasHeld || this.records.wasBegun());
     if (!mayBeHeld) return false;
+    const onHeld = () => (this.#wait = { reason: "dead letter", code: "DOUBTFUL_EFFECT" });
     const read = async () =>
-      (await mayBeHeld) && letter.isDiscarded(this.#event, wasHeld, stopping);
+      (await mayBeHeld) && letter.isDiscarded(this.#event, wasHeld, stopping, onHeld);
     return raceSignal(read(), stopping);
   }
 

@@ -25,6 +25,7 @@ import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { StreamCursor, type CursorSource } from "../../runtime/stream-cursor.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { unlessForgotten } from "../../runtime/personal-keys.ts";
+import type { HeldWait } from "../../runtime/runtime.ts";
 import { FollowerLetter } from "./follower-letter.ts";
 
 /** A reader's position in a journal, given as the last event that the reader has handled. */
@@ -185,6 +186,7 @@ export class Follower implements JournalSubscription {
 
   async #work(): Promise<void> {
     await Promise.resolve();
+    const unreport = this.#services.runtime.waits.add(() => this.#waits);
     try {
       for (let next = 0; next < this.#queue.length && !this.#stopping.signal.aborted; next++) {
         const record = this.#queue[next]!;
@@ -207,8 +209,14 @@ export class Follower implements JournalSubscription {
       if (storing) await settledWithin(storing, this.#limits.workMs);
       this.#fail(toMeshError(error));
     } finally {
+      unreport();
       this.#working = undefined;
     }
+  }
+
+  get #waits(): HeldWait[] {
+    const wait = this.#current?.wait;
+    return wait ? [{ kind: "follower", name: this.#follower.owner, count: 1, ...wait }] : [];
   }
 
   async #handleAll(record: Delivery): Promise<void> {

@@ -12,7 +12,8 @@ import {
 import type { Arrived } from "./command.ts";
 import type { Outcome } from "./record.ts";
 import type { EntityServices } from "./services.ts";
-import type { CommandWait, Entity } from "@plexus/core";
+import type { Entity } from "@plexus/core";
+import type { HeldWait } from "../../runtime/runtime.ts";
 import type { Halts } from "../../runtime/halts.ts";
 import { InFlightCommands } from "./in-flight.ts";
 import { isMoved, moved, PartitionLog, type LogOwner } from "./partition-log.ts";
@@ -68,7 +69,7 @@ export abstract class HostedPartition implements LogOwner {
   abstract assertViable(arrived: Arrived): void;
   /** Executes a request's command. Rejects with an `isMoved` error if this process does not own the command's key. */
   abstract execute(arrived: Arrived, deadlineMs: number): Promise<Outcome>;
-  commandWaits?(): CommandWait[] | undefined;
+  commandWaits?(): HeldWait[] | undefined;
   /** Returns the error for a request that a later command has refused while it waited. */
   refusalOf?(request: Envelope): MeshError | undefined;
   /** Called for each request and each of its repetitions, also if another process answers it. */

@@ -175,6 +175,8 @@ export class HostedEntity implements PartitionContext {
   listen(): void {
     const { link, subjects } = this.#runtime;
     this.#runtime.figures.add(this.instance, this);
+    const waits = () => this.#partitions.all.flatMap((one) => one.commandWaits?.() ?? []);
+    this.closed.addEventListener("abort", this.#runtime.waits.add(waits));
     // Test the permission to subscribe with an unused partition number, because the real partitions are not assigned yet.
     this.#rehearsal = link.subscribe(
       subjects.rpcPartition(this.contract.name, "*", UNUSED),
@@ -268,10 +270,8 @@ export class HostedEntity implements PartitionContext {
       description: describeEntity(this.contract),
       running: this.#running,
       runs: this.#partitions.all.reduce((sum, { runs }) => sum + runs, 0),
-      commandWaits: this.#partitions.all.flatMap((one) => one.commandWaits?.() ?? []),
       queued: 0,
       tasks: undefined,
-      ...this.#runtime.chains.loops.report,
       shards: { partitions: this.partitions, keys: this.keys },
       draining: this.draining,
       requests: requestReport(this.served.values()),

@@ -6,9 +6,9 @@ import {
   raceSignal,
   sleep,
   toMeshError,
-  type CommandWait,
   type StoredWork,
 } from "@plexus/core";
+import type { HeldWait } from "../../runtime/runtime.ts";
 import type { ActiveKeys } from "./active-keys.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { executeOnce, type ExecutionContext } from "./command-execution.ts";
@@ -101,8 +101,8 @@ export class DurableCommands {
     return this.#execution !== undefined && this.#context.slow.has(this.#execution);
   }
 
-  get waits(): CommandWait[] {
-    return this.#halted ? [{ halted: this.#halted }] : this.#postponed.waits;
+  get waits(): Omit<HeldWait, "kind" | "name">[] {
+    return this.#halted ? [{ reason: "halted", count: 0, command: this.#halted }] : this.#postponed.waits;
   }
 
   /** Polls for commands whose notification was missed. */

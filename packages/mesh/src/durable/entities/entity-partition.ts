@@ -133,7 +133,7 @@ export class EntityPartition extends HostedPartition implements LaneContext {
   }
 
   override commandWaits() {
-    return this.#lane?.waits;
+    return this.#lane?.waits.map((one) => ({ kind: "command" as const, name: this.entity, ...one }));
   }
 
   obeyHalts(): void {

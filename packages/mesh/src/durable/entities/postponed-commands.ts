@@ -1,10 +1,9 @@
 import {
   Fifo,
   MAX_TIMER_MS,
-  outageOf,
-  type CommandWait,
   type MeshError,
   type NextAttempt,
+  type Wait,
   type WaitReason,
 } from "@plexus/core";
 import type { Arrived } from "../../data/partitions/command.ts";
@@ -61,24 +60,12 @@ export class PostponedCommands {
     return this.#due.size > 0;
   }
 
-  /** Counts the commands by the failure that holds up their key. `since` is that of the first such key. */
-  get waits(): CommandWait[] {
-    const waits = [...this.#byKey.values()].flatMap((queue) => {
-      const { cause, refusals } = queue.peek()?.postponed ?? {};
-      if (!cause) return [];
-      const outage = outageOf(cause) && (true as const);
-      return {
-        code: cause.code,
-        outage,
-        postponed: refusals && 1,
-        since: refusals?.since,
-        count: queue.size,
-      };
+  /** For each key that a failure holds up, the wait and the number of its commands. */
+  get waits(): (Wait & { readonly count: number })[] {
+    return [...this.#byKey.values()].flatMap((queue) => {
+      const { reason, cause, refusals } = queue.peek()?.postponed ?? {};
+      return reason ? { reason, code: cause?.code, since: refusals?.since, count: queue.size } : [];
     });
-    const groups = Map.groupBy(waits, (one) => `${one.code} ${one.outage} ${one.postponed}`);
-    return Array.from(groups.values(), (some) =>
-      Object.assign(some[0]!, { count: some.reduce((all, { count }) => all + count, 0) }),
-    );
   }
 
   firstOf(key: string): OpenCommand | undefined {

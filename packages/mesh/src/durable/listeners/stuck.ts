@@ -1,4 +1,4 @@
-import { mapConcurrently, quote, type Topic } from "@plexus/core";
+import { mapConcurrently, quote, type Topic, type WaitingReason } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import { ifAllowed } from "../../runtime/if-allowed.ts";
 import { isExpiryMarker } from "../../messaging/topics/read-stored.ts";
@@ -14,7 +14,7 @@ import { runningTasks, type RunReport } from "../tasks/host-query.ts";
 import { HISTORY, eventOf, parseHistory } from "../tasks/message.ts";
 import { restsOf } from "../tasks/resting.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { isDueLater, queuedStatus } from "../tasks/status.ts";
+import { isDueLater, queuedStatus, reasonOf } from "../tasks/status.ts";
 import { MAX_TEXT } from "./event-reader.ts";
 import { hashKey, isSelected } from "./position.ts";
 import { openKeys, type KeyStatus, type StoredSubscription } from "./status.ts";
@@ -26,16 +26,17 @@ const MAX_READ = 1_000; // the most keys or unread events to look at, unless the
 
 /** Why an event has not started. */
 const STALLS = {
-  noHost: stall("postponed", "NO_AGENT", "The listener has no host."),
-  paused: stall("postponed", "HALTED", "The listener is paused."),
-  halted: stall("postponed", "HALTED", "The listener is halted."),
-  untaken: stall("slow", "OVERLOADED", "No host has taken its task. All slots may be in use."),
-  ended: stall("slow", "TIMEOUT", "Its task has ended, but is still in the queue."),
-  noTask: stall("slow", "TIMEOUT", "It waits for a quiet time, or no host can queue its task."),
+  noHost: stall("no host", "NO_AGENT", "The listener has no host."),
+  paused: stall("paused", "HALTED", "The listener is paused."),
+  halted: stall("halted", "HALTED", "The listener is halted."),
+  untaken: stall("too few hosts", "OVERLOADED", "No host has taken its task. All slots may be in use."),
+  ended: stall("slow handler", "TIMEOUT", "Its task has ended, but is still in the queue."),
+  noTask: stall("slow handler", "TIMEOUT", "It waits for a quiet time, or no host can queue its task."),
 };
 
-function stall(state: StuckKey["state"], code: string, message: string) {
-  return { state, reason: { code, message } };
+function stall(waitsFor: WaitingReason, code: string, message: string) {
+  const isSlow = waitsFor === "too few hosts" || waitsFor === "slow handler";
+  return { state: isSlow ? "slow" : "postponed", waitsFor, reason: { code, message } } as const;
 }
 
 /** Lists the keys that make no progress. Beyond the limit, it omits those that merely wait. */
@@ -83,7 +84,8 @@ export async function stuckOf(
     const text = dueAt
       ? `The task sleeps until ${new Date(dueAt).toJSON()}.`
       : "The task waits for a child, which sleeps or asks a person.";
-    return queued && { key: eventOf(queued)?.key ?? "", ...stall("postponed", "WAITING", text) };
+    const reason = { code: "WAITING", message: text };
+    return queued && { key: eventOf(queued)?.key ?? "", state: "postponed" as const, reason };
   };
   found.push(...(await explained(asleep, limit - found.length, whyAsleep)));
   return found
@@ -166,24 +168,25 @@ async function causeOf(
   id: string,
   run: RunReport | undefined,
   holders: Holders,
-): Promise<Pick<StuckKey, "key" | "state" | "reason"> | undefined> {
+): Promise<Pick<StuckKey, "key" | "state" | "waitsFor" | "reason"> | undefined> {
   const queued = await tasks.store.queued(id);
   const message = queued ?? (await findLetter(tasks, id));
   if (message === undefined) return undefined;
   const key = eventOf(message)?.key ?? "";
   if (queued === undefined) {
     const letter = summarize(message);
-    return { key, state: "dead_letter", reason: { code: letter.reason, message: letter.message } };
+    return { key, state: "dead_letter", waitsFor: "dead letter", reason: { code: letter.reason, message: letter.message } };
   }
   const last = parseHistory(queued.header(HISTORY)).at(-1);
   const { code, message: text = "" } = queuedStatus(queued, run).waitsFor ?? last ?? {};
-  if (code === undefined) return { key, state: "slow" };
+  if (code === undefined) return { key, state: "slow", waitsFor: "slow handler" };
   const flowKey = parkedAt(queued.subject)?.key;
   const read = () => waitingHolders(tasks, { ...addressOf(queued.subject), key: flowKey! });
   const held = flowKey === undefined ? "" : await holders.getOrInsertComputed(flowKey, read);
-  const reason = { code, message: text + held };
-  if (code === "INPUT_REQUIRED") return { key, state: "input_required", reason };
-  return { key, state: last && !last.postponed ? "retrying" : "postponed", reason };
+  const waitsFor = reasonOf(queued, run);
+  const why = { key, ...(waitsFor && { waitsFor }), reason: { code, message: text + held } };
+  if (code === "INPUT_REQUIRED") return { ...why, state: "input_required" };
+  return { ...why, state: last && !last.postponed ? "retrying" : "postponed" };
 }
 
 /** The result of {@link waitingHolders} for each flow key. */

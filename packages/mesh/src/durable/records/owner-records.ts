@@ -1,4 +1,4 @@
-import { isMeshError, ruleOf, type MeshError } from "@plexus/core";
+import { isMeshError, ruleOf, waitAfter, type MeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { ifReadable, ignoring, unlessConflict } from "../../base/expected-errors.ts";
 import type { StuckKey } from "../../messaging/topics/subscription-control.ts";
@@ -216,7 +216,7 @@ export class OwnerRecords {
   async whyWaiting(
     partition: number,
     sequence: number,
-  ): Promise<Pick<StuckKey, "state" | "reason"> | undefined> {
+  ): Promise<Pick<StuckKey, "state" | "waitsFor" | "reason"> | undefined> {
     const { js, store, runtime } = this.services;
     const find = async () => {
       const pin = await js.last(store.tasks, this.#pinSubject(partition, "*"));
@@ -226,7 +226,7 @@ export class OwnerRecords {
     const last = note?.sequence === sequence ? note.history.at(-1) : undefined;
     if (last === undefined) return undefined;
     const { code, message, postponed } = last;
-    return { state: postponed ? "postponed" : "retrying", reason: { code, message } };
+    return { state: postponed ? "postponed" : "retrying", waitsFor: waitAfter(last).reason, reason: { code, message } };
   }
 
   /** Lists the numbers of an event's notes, the latest first. */

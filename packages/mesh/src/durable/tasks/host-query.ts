@@ -3,6 +3,7 @@ import {
   inAwaitedTool,
   renewTimeouts,
   silence,
+  type WaitingReason,
   type WireError,
   type Work,
 } from "@plexus/core";
@@ -31,6 +32,8 @@ export interface RunReport {
   readonly note: string | undefined;
   /** The reason why the broker refuses to record the task's outcome, or the question that a listener's handler has asked. */
   readonly waitsFor?: Pick<WireError, "code" | "message">;
+  /** Present with `waitsFor`. */
+  readonly reason?: WaitingReason;
   /** Present while the handler only waits: for a person, for these tasks, or until `dueAt`. */
   readonly idle?: { readonly children: readonly string[]; readonly dueAt?: number };
   /** When the handler's last wait for a person or a time ended, in ms since the epoch. */

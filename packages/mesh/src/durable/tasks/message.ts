@@ -11,6 +11,7 @@ import {
   type MeshError,
   type ServiceTurn,
   type WireError,
+  type WaitingReason,
 } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -150,6 +151,8 @@ export interface FailedAttempt {
   readonly postponed?: number;
   /** When the first of the consecutive postponements happened, in milliseconds since the epoch. */
   readonly since?: number;
+  /** @internal Why the work has waited after this failure. */
+  readonly reason?: WaitingReason;
   /** @internal Set if the error was an outage. */
   readonly outage?: true;
   /** @internal Present during a stated outage: the number of unclear failures in a row. */

@@ -1,4 +1,4 @@
-import { KINDS, fromWireError, type TaskState, type WireError } from "@plexus/core";
+import { KINDS, fromWireError, type TaskState, type WireError, waitAfter, type WaitingReason } from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { AWAITS_TURN, parkedAt, addressOf } from "../../transport/tasks/task-lane.ts";
 import { HISTORY, finalState, handlesOf, parseHistory, readResult } from "./message.ts";
@@ -146,6 +146,16 @@ export function workedOn({ attempt, instance, fraction, note, waitsFor }: RunRep
     ...(note === undefined ? {} : { note }),
     ...(waitsFor === undefined ? {} : { waitsFor }),
   };
+}
+
+/** The reason for which a task waits. Undefined if it has not failed, or only sleeps or awaits a child. */
+export function reasonOf(message: StoredMessage, run?: RunReport): WaitingReason | undefined {
+  if (run?.reason && !isDueLater(message)) return run.reason;
+  const { waitsFor } = waiting(message);
+  if (waitsFor === PARKED) return "rate-limit";
+  if (waitsFor === BEHIND_KEY) return "slow handler";
+  const last = parseHistory(message.header(HISTORY)).at(-1);
+  return last && last.code !== "WAITING" ? waitAfter(last).reason : undefined;
 }
 
 /** Returns when a queued task is due and why it is waiting. */

@@ -193,7 +193,6 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
       queued: this.gate.queued,
       tasks: this.tasks?.load,
       ...(this.tasks?.results && { taskResults: this.tasks.results }),
-      ...this.runtime.chains.loops.report,
       ...(this.runtime.link.refusals.lacksRoom && { lacksRoom: true }),
       shards: undefined,
       draining: this.draining,

@@ -78,6 +78,7 @@ export class NamedControl implements SubscriptionControl {
         ageMs: now - timeOf(event.time),
         waiting: one.num_pending,
         state: one.num_redelivered > 0 ? "retrying" : "slow",
+        waitsFor: one.num_redelivered > 0 ? "retry" : "slow handler",
         ...why,
       });
     }

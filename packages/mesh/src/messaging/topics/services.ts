@@ -48,7 +48,7 @@ export interface NamedSubscriptions {
     whyWaiting(
       partition: number,
       sequence: number,
-    ): Promise<Pick<StuckKey, "state" | "reason"> | undefined>;
+    ): Promise<Pick<StuckKey, "state" | "waitsFor" | "reason"> | undefined>;
     remove(): Promise<void>;
   };
 }

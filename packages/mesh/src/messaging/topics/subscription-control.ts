@@ -1,4 +1,4 @@
-import type { From } from "@plexus/core";
+import type { From, WaitingReason } from "@plexus/core";
 import type { TopicLag } from "../../transport/stores/topic-status.ts";
 
 export interface EventCount {
@@ -18,6 +18,8 @@ export interface StuckKey {
   /** The number of later events that wait for this one. */
   readonly waiting: number;
   readonly state: "retrying" | "postponed" | "input_required" | "dead_letter" | "slow";
+  /** Why the event waits, in the words of `plexus doctor`. Absent while its handler sleeps. */
+  readonly waitsFor?: WaitingReason;
   /** The error or the question that the event waits for. */
   readonly reason?: { readonly code: string; readonly message: string };
   /** The id of the event's task or dead letter, if it has one. */

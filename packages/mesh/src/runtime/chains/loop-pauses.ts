@@ -36,12 +36,11 @@ export class LoopPauses {
     return { id: loop.id, way: loop.way.join(" → "), returns };
   };
 
-  get report(): Chains["loops"]["report"] {
+  get paused(): PausedLoop[] {
     const { stops } = this.#runtime.halts;
-    const pausedLoops = [...this.#paused.values()]
+    return [...this.#paused.values()]
       .flatMap(({ loop, atMs }) => (nowMs() - atMs < SHOWN_MS ? loop : []))
       .filter(({ id, returns }) => returns === this.#limit(id) && !stops.has(id));
-    return pausedLoops.length > 0 ? { pausedLoops } : {};
   }
 
   async #check(loop: Loop, last: PastFailure | undefined, count: CountReturn) {
@@ -58,6 +57,7 @@ export class LoopPauses {
     }
     const text = `A loop is paused after ${limit} returns. Continue it with plexus task continue '${id}', or stop it with plexus task cancel --cascade. A handler that should tick forever waits with Plexus's sleep(), not with setTimeout.`;
     const paused = { id, way: way.join(" → "), returns: limit };
+    this.#runtime.waits.listen();
     if (this.#paused.get(id)?.loop.returns !== limit)
       this.#runtime.log.warn({ loop: paused }, text);
     this.#paused.set(id, { loop: paused, atMs: nowMs() });

@@ -54,7 +54,7 @@ export function sendTaskControl(
 /** The envelope of a control message. */
 export function controlFields(
   runtime: Runtime,
-  verb: ControlVerb | TaskVerb | "find" | "heartbeat" | "tally",
+  verb: ControlVerb | TaskVerb | "find" | "heartbeat" | "tally" | "waits",
   id: string,
   seq = 0,
 ): EnvelopeFields {

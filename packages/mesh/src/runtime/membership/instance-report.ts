@@ -1,7 +1,6 @@
-import type { CommandWait, describeAgent } from "@plexus/core";
+import type { describeAgent } from "@plexus/core";
 import type { InstanceInfo } from "../directory.ts";
 import type { RequestMetrics, TaskMetrics } from "../../base/metrics/metrics.ts";
-import type { PausedLoop } from "../message-chains.ts";
 
 /** An instance's answer to a `describe` request: its registry record plus live details. */
 export interface InstanceReport extends InstanceInfo {
@@ -16,10 +15,6 @@ export interface InstanceReport extends InstanceInfo {
   readonly taskResults?: TaskReport;
   /** How many partitions an entity instance owns, and how many keys it has in memory. Undefined for an agent. */
   readonly shards: { readonly partitions: number; readonly keys: number } | undefined;
-  /** @internal */
-  readonly pausedLoops?: readonly PausedLoop[];
-  /** @internal */
-  readonly commandWaits?: readonly CommandWait[];
   /** @internal */
   readonly lacksRoom?: true;
   readonly draining: boolean;

@@ -22,7 +22,7 @@ const TOO_MANY = /maximum subscriptions exceeded/i;
 const AWAITED = /\.API\.(?:STREAM\.(?:CREATE|INFO|LIST)|CONSUMER\.CREATE)\b/;
 const MAX_LOGGED = 1_000;
 /** Subscriptions that serve observers or coordinate stream upkeep. A process can do its work without permission for them. */
-const FOR_OTHERS = /^\$SRV\.|^[^.]+\.(?:tap|drain\..+|ctl\.(?:domain|replicas))$/;
+const FOR_OTHERS = /^\$SRV\.|^[^.]+\.(?:tap|drain\..+|ctl\.(?:domain|replicas|waits))$/;
 /** Subjects that a process tries on its own initiative, and can do without. */
 const OPTIONAL = /^\$SRV\.|^[^.]+\.(?:tap(?:\.[^>]*)?|ctl\.(?:domain|replicas))$/;
 

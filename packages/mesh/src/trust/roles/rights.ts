@@ -34,6 +34,8 @@ export function join(allow: AllowedSubjects, principal: string): void {
   allow.publish(`${mesh}.audit.${principal}.>`, `${mesh}.tap.>`);
   allow.publish(`${mesh}.ctl.*`); // every process pings an instance whose record has expired
   allow.publish(`_INBOX.${mesh}.*.*.tally`); // to count the calls of a budget
+  allow.subscribe(`${mesh}.ctl.waits`); // to say which work waits in this process
+  allow.publish(`_INBOX.${mesh}.*.*.waits`);
 }
 
 /** Allows the subjects that a right needs. */

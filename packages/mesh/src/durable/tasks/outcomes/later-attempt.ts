@@ -62,7 +62,7 @@ export async function queueForPeer(
   const postponed = before?.instance === run.instance ? before.postponed! + 1 : 1;
   const refusals = { postponed, since: before?.since ?? Date.now() };
   const delayMs = placed ? 0 : PASS_ON_MS * (1 + Math.random());
-  const next = { delayMs, attempt, refusals, unfit };
+  const next = { delayMs, attempt, reason: "host" as const, refusals, unfit };
   if (await queueAttempt(run, error, envelope, next, placed)) run.ownership.done("requeued");
   else await run.ownership.leaveQueued(next);
 }

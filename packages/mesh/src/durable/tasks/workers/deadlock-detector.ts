@@ -77,10 +77,10 @@ export class DeadlockDetector<Run extends Holder> {
   }
 
   /** Returns the deadlock notice for an execution's status, if the execution is deadlocked. */
-  reportOf({ slot }: Run): Pick<RunReport, "waitsFor"> {
+  reportOf({ slot }: Run): Pick<RunReport, "waitsFor" | "reason"> {
     const found = this.#deadlocks.get(slot);
     if (found === undefined || found.untilMs < nowMs() || !slot.vacated) return {};
-    return { waitsFor: { code: "CONFLICT", message: found.message } };
+    return { waitsFor: { code: "CONFLICT", message: found.message }, reason: "retry" };
   }
 
   /** Handles a deadlock-detection message, which lists the concurrency limits occupied by a handler or node that waits for `task`. */

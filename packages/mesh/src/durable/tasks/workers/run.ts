@@ -148,6 +148,7 @@ export class TaskRun implements AskingRun, GatedRun, HandledTask, HeldRun, WorkI
     } as const;
     const held = this.room?.pending ? NO_ROOM : this.permit?.pending && QUARANTINED;
     const { code, message } = this.unrecorded ?? held ?? (question ? asks : {});
+    const reason = this.unrecorded ? "store" : held ? "capacity" : "answer";
     return {
       instance,
       attempt,
@@ -159,7 +160,7 @@ export class TaskRun implements AskingRun, GatedRun, HandledTask, HeldRun, WorkI
       ...(this.receiving && { receiving: true }),
       ...(shards && { shards }),
       ...idlenessOf(this),
-      ...(code === undefined || message === undefined ? {} : { waitsFor: { code, message } }),
+      ...(code === undefined || message === undefined ? {} : { waitsFor: { code, message }, reason }),
     };
   }
 
