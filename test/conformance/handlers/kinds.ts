@@ -10,6 +10,8 @@ interface HostOptions {
   /** Only tasks and listeners have one. */
   readonly timeout?: Duration;
   readonly drainTimeout?: Duration;
+  /** The pause between two attempts. A follower has its own. */
+  readonly pause?: Duration;
 }
 
 export interface HandlerKind {
@@ -21,8 +23,8 @@ export interface HandlerKind {
 /** How long a test waits for anything. */
 export const PATIENTLY = { timeout: 30_000, interval: 20 };
 
-const pauses = { first: "100ms", max: "1s" } as const;
-const retry = { attempts: 10, ...pauses, wait: "1h" } as const;
+const pausesOf = ({ pause }: HostOptions = {}) => ({ first: pause ?? "100ms", max: pause ?? "1s" }) as const;
+const retryOf = (options?: HostOptions) => ({ attempts: 10, ...pausesOf(options), wait: "1h" }) as const;
 const signature = { input: z.number(), output: z.void() };
 const eventsOf = (name: string) =>
   topic(name, { schema: z.number(), key: () => "key", durable: { partitions: 1 } });
@@ -33,18 +35,18 @@ const timeoutOf = ({ timeout }: HostOptions = {}) => (timeout ? { timeout } : {}
 const drainOf = ({ drainTimeout }: HostOptions = {}) => (drainTimeout ? { drainTimeout } : {});
 
 export function porter(options?: HostOptions) {
-  const durable = { retry, flow: { concurrency: 1 } };
+  const durable = { retry: retryOf(options), flow: { concurrency: 1 } };
   return agent("porter", {
     capabilities: { run: { ...signature, durable, ...timeoutOf(options) } },
   });
 }
 
-const Teller = entity("teller", {
+const teller = (options?: HostOptions) => entity("teller", {
   state: z.null(),
   initial: null,
   events: { done: z.null() },
   fold: { done: () => null },
-  commands: { run: { ...signature, retry } },
+  commands: { run: { ...signature, retry: retryOf(options) } },
   partitions: 1,
 });
 const Diary = journal("diary", { events: { asked: z.number() } });
@@ -57,7 +59,7 @@ export const KINDS = {
   },
   listener: {
     host(mesh, handler, options) {
-      const run = { on: eventsOf("parcels"), durable: { retry }, ...timeoutOf(options) };
+      const run = { on: eventsOf("parcels"), durable: { retry: retryOf(options) }, ...timeoutOf(options) };
       const Sorter = agent("sorter", { capabilities: { run } });
       return mesh.host(Sorter, { run: voided(handler) }, drainOf(options));
     },
@@ -67,14 +69,14 @@ export const KINDS = {
     host: (mesh, handler, options) =>
       mesh.subscribe(eventsOf("letters"), handler, {
         name: "mailer",
-        retry: pauses,
+        retry: pausesOf(options),
         ...drainOf(options),
       }),
     send: (mesh, piece) => mesh.publish(eventsOf("letters"), piece),
   },
   command: {
-    host: (mesh, handler, options) => mesh.host(Teller, { run: voided(handler) }, drainOf(options)),
-    send: (mesh, piece) => mesh.get(Teller, "key").run.send(piece),
+    host: (mesh, handler, options) => mesh.host(teller(options), { run: voided(handler) }, drainOf(options)),
+    send: (mesh, piece) => mesh.get(teller(), "key").run.send(piece),
   },
   follower: {
     host: (mesh, handler, options) =>
@@ -90,7 +92,8 @@ const Notes = journal("notes", { events: { asked: z.number() } });
 
 /** It ends with its process and stores nothing, so most rules do not hold for it. */
 export const UNNAMED_FOLLOWER: HandlerKind = {
-  host: (mesh, handler) => mesh.journal(Notes).follow(({ data }, context) => handler(data, context)),
+  host: (mesh, handler) =>
+    mesh.journal(Notes).follow(({ data }, context) => handler(data, context)),
   send: (mesh, data) => mesh.journal(Notes).append("key", { type: "asked", data }),
 };
 

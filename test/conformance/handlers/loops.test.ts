@@ -38,7 +38,9 @@ test("a loop pauses, and goes on as far again when an operator continues it", as
   const continues = async (kind: HandlerKind) => {
     const { handled, pauses, id } = await pausedLoop(kind);
     const before = handled.length;
-    expect(await pausedLoops(operator)).toContainEqual(expect.objectContaining({ id, returns: RETURNS }));
+    expect(await pausedLoops(operator)).toContainEqual(
+      expect.objectContaining({ id, returns: RETURNS }),
+    );
     expect(await continueLoop(operator, id)).toBe(2 * RETURNS);
     await vi.waitUntil(() => pauses().length === 2, PATIENTLY);
     expect(handled).toHaveLength(before + RETURNS);

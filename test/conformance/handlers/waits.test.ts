@@ -32,20 +32,35 @@ function reported(operator: Mesh, source: string, rows: object[]): Promise<void>
 
 test.for([
   ["broker", brokerAway],
-  ["provider", () => Object.assign(new Error("Closed."), { status: 503 })],
-  ["retry", () => new TypeError("No such drawer.")],
-] as const)("work that waits for %s shows in the report until it is done", async ([reason, error]) => {
+  ["host", () => new MeshError("NO_AGENT", "Nobody hosts billing.")],
+] as const)(
+  "work that waits for %s shows in the report until it is done",
+  async ([reason, error]) => {
+    const operator = await meshes.join();
+    const failures = await failingKinds(async (kind, name) => {
+      const mesh = await meshes.join();
+      let isMended = false;
+      await kind.host(mesh, async () => {
+        if (!isMended) throw error();
+      });
+      await kind.send(mesh, 1);
+      await reported(operator, SOURCES[name].name, [{ ...SOURCES[name], reason, count: 1 }]);
+      isMended = true;
+      await reported(operator, SOURCES[name].name, []);
+    });
+    expect(failures).toEqual({});
+  },
+);
+
+test("work whose handler has failed shows in the report until its next attempt", async () => {
   const operator = await meshes.join();
+  const jammed = new MeshError("AGENT_FAILED", "Jammed.", { retryable: true });
   const failures = await failingKinds(async (kind, name) => {
     const mesh = await meshes.join();
-    let isMended = false;
-    await kind.host(mesh, async () => {
-      if (!isMended) throw error();
-    });
+    await kind.host(mesh, () => Promise.reject(jammed), { pause: "10m" });
     await kind.send(mesh, 1);
-    await reported(operator, SOURCES[name].name, [{ ...SOURCES[name], reason, count: 1 }]);
-    isMended = true;
-    await reported(operator, SOURCES[name].name, []);
+    const row = { reason: "retry", count: 1, error: { code: "AGENT_FAILED" } };
+    await reported(operator, SOURCES[name].name, [row]);
   });
   expect(failures).toEqual({});
 });
@@ -60,7 +75,11 @@ test("a follower whose role only follows tells why it waits, without its error's
   ];
   await using secured = await startSecured(roles, { log: silent });
   const join = (name: string) => secured.join(name, name);
-  const [clerk, auditor, operator] = [await join("clerk"), await join("auditor"), await join("operator")];
+  const [clerk, auditor, operator] = [
+    await join("clerk"),
+    await join("auditor"),
+    await join("operator"),
+  ];
   await auditor.journal(Ledger).follow(() => Promise.reject(brokerAway()), { name: "audit" });
   await clerk.journal(Ledger).append("key", { type: "paid", data: 1 });
   await reported(operator, "ledger.audit", [{ reason: "broker", command: "plexus journal ls" }]);

@@ -7,7 +7,10 @@ export function describeWait(work: WaitingWork): { detail: string; remedy: strin
   const { kind, name, topic, count, isPartial, reason, error, remedy, command } = work;
   const amount = plural(count, kind === "failed turn" ? kind : `open ${kind}`);
   const what = topic ? `${amount} of topic ${topic}` : amount;
-  const waits = kind === "follower" ? `Follower ${name} waits at an event` : `${name} has ${isPartial ? "at least " : ""}${what}`;
+  const waits =
+    kind === "follower"
+      ? `Follower ${name} waits at an event`
+      : `${name} has ${isPartial ? "at least " : ""}${what}`;
   const why = error ? `${reason} (${error.code}: ${oneLine(error.message)})` : reason;
   return {
     detail: `${waits}: ${why}.`,

@@ -104,7 +104,16 @@ async function stuck(
   if (keys.length === limit) note("There may be more. Raise --limit to see them.");
 }
 
-function row({ key, sequence, ageMs, waiting, state, task = "-", waitsFor, reason }: StuckKey): string[] {
+function row({
+  key,
+  sequence,
+  ageMs,
+  waiting,
+  state,
+  task = "-",
+  waitsFor,
+  reason,
+}: StuckKey): string[] {
   const error = reason && oneLine(`${reason.code}: ${reason.message}`);
   const why = waitsFor && error ? `${waitsFor} (${error})` : (waitsFor ?? error ?? "-");
   return [oneLine(key), String(sequence), uptime(ageMs / 1_000), String(waiting), state, task, why];

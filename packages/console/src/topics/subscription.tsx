@@ -131,7 +131,7 @@ function StuckKeys(address: Address) {
                   reason ? (
                     <span class="clip" title={reason.message}>
                       {waitsFor && `${waitsFor}, `}
-{reason.code}: {reason.message}
+                      {reason.code}: {reason.message}
                     </span>
                   ) : (
                     "–"

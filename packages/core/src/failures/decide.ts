@@ -116,7 +116,8 @@ export function decide(met: Failure, work: FailedWork): Verdict {
   const retry = { kind: "retry", reason: reasonOf(failure), afterMs: 0, strays } as const;
   if (action === "retry") return hasAttempts && failure.isRetryable ? retry : GIVE_UP;
   const passing = failure as PassingFailure; // the table lets no other failure wait
-  if (action === "retry, then wait" && hasAttempts) return { ...retry, afterMs: passing.afterMs ?? 0 };
+  if (action === "retry, then wait" && hasAttempts)
+    return { ...retry, afterMs: passing.afterMs ?? 0 };
   return wait(passing, work, strays);
 }
 

@@ -23,7 +23,7 @@ function decide(error: MeshError, given: Given = {}) {
 
 test("a retryable error is tried again until the attempts are used up or the deadline is too near", () => {
   const error = new MeshError("MODEL_FAILED", "no");
-  expect(decide(error)).toEqual({ attempt: 2, delayMs: 100 });
+  expect(decide(error)).toEqual({ attempt: 2, delayMs: 100, reason: "retry" });
   expect(decide(error, { attempt: 3 })).toBeUndefined();
   expect(decide(error, { leftMs: 100 })).toBeUndefined();
 });
@@ -71,7 +71,7 @@ test.each([
 });
 
 test("an absent agent and a full store are ordinary failures for a caller who needs a quick error", () => {
-  expect(decide(absent, { caller: "request" })).toEqual({ attempt: 2, delayMs: 100 });
+  expect(decide(absent, { caller: "request" })).toEqual({ attempt: 2, delayMs: 100, reason: "host" });
   expect(decide(limit(STREAM_FULL), { caller: "request" })).toBeUndefined();
 });
 

@@ -77,5 +77,10 @@ export function keptOf({
 }: Pick<PastFailure, "reason" | "strays" | "turn"> & Pick<NextAttempt, "refusals">): Partial<
   Refusals & Pick<NextAttempt, "reason" | "strays" | "turn">
 > {
-  return { ...(reason && { reason }), ...refusals, ...(strays !== undefined && { strays }), ...(turn && { turn }) };
+  return {
+    ...(reason && { reason }),
+    ...refusals,
+    ...(strays !== undefined && { strays }),
+    ...(turn && { turn }),
+  };
 }

@@ -106,10 +106,9 @@ test("a task's pause for Retry-After is measured as a wait, although it uses an 
   const observer = { log: { warn: () => undefined }, metrics: { work: { waiting } } };
   const task = { kind: "task", owner: "depot", title: "", fields: {}, isQueued: true };
   const facts = { ...task, attempt: 1, history: [], patience: PATIENT };
-  const next = { delayMs: HOUR, attempt: 2 };
-  countPause(observer, facts, refusal(500), next);
-  countPause(observer, facts, refusal(429, { "retry-after": "3600" }), next);
-  expect(waiting.mock.calls).toEqual([["task", "depot", { ...next, waitsFor: "rate-limit" }]]);
+  for (const error of [refusal(500), refusal(429, { "retry-after": "3600" })])
+    countPause(observer, facts, error, nextAttempt({ ...facts, error, accident: true })!);
+  expect(waiting.mock.calls).toMatchObject([["task", "depot", { attempt: 2, reason: "rate-limit" }]]);
 });
 
 /** Answers with these statuses in turn, and with the last one from then on. */

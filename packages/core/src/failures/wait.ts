@@ -37,7 +37,9 @@ const OF_CODE: Record<string, WaitReason> = {
 
 /** Reads the wait from a failure that work has stored. @internal */
 export function waitAfter(
-  stored: Partial<Record<"outage" | "postponed", unknown>> & { [K in keyof Wait]?: Wait[K] | undefined },
+  stored: Partial<Record<"outage" | "postponed", unknown>> & {
+    [K in keyof Wait]?: Wait[K] | undefined;
+  },
 ): Wait {
   const { reason, code = "", since, outage, postponed } = stored;
   const before = OF_CODE[code] ?? (outage || postponed ? "provider" : "retry");

@@ -50,7 +50,9 @@ const isLong = ({ since = Infinity }: Wait) => Date.now() - since > LATE.ms;
 
 /** Describes a failure by its code alone, because its message may quote a person. */
 function shareOf({ reason, code, count = 1 }: Wait & { readonly count?: number }): Share {
-  const error = code ? { code, message: ERROR_CODES[code as ErrorCode]?.meaning ?? code } : undefined;
+  const error = code
+    ? { code, message: ERROR_CODES[code as ErrorCode]?.meaning ?? code }
+    : undefined;
   return { reason, count, error };
 }
 
@@ -58,7 +60,14 @@ function shareOf({ reason, code, count = 1 }: Wait & { readonly count?: number }
 function surveyOf(waits: readonly (Wait & { readonly count?: number })[]): Survey {
   const stated = waits.map(shareOf);
   const open = stated.reduce((all, { count }) => all + count, 0);
-  return { running: 0, rest: "slow handler", open, stated, isLate: waits.some(isLong), hasHost: true };
+  return {
+    running: 0,
+    rest: "slow handler",
+    open,
+    stated,
+    isLate: waits.some(isLong),
+    hasHost: true,
+  };
 }
 
 /** Counts the stored commands by entity. */

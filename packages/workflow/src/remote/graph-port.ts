@@ -4,7 +4,8 @@ import type {
   Entity,
   IdOfSend,
   MeshError,
-  NextAttempt, Wait,
+  NextAttempt,
+  Wait,
   TaskState,
   ThreadKeeper,
   Topic,
@@ -71,7 +72,9 @@ export interface GraphMesh {
       waiting(kind: string, owner: string, pause: NextAttempt): () => void;
     };
     /** @internal */
-    reportWaits?(source: () => Iterable<Wait & { kind: "run"; name: string; count: number }>): () => void;
+    reportWaits?(
+      source: () => Iterable<Wait & { kind: "run"; name: string; count: number }>,
+    ): () => void;
   };
   /** @internal */
   readonly idOfSend?: IdOfSend;

@@ -1,4 +1,11 @@
-import { ChurnMap, MAX_TIMER_MS, onAbort, withoutWords, type NextAttempt, type Wait } from "@plexus/core";
+import {
+  ChurnMap,
+  MAX_TIMER_MS,
+  onAbort,
+  withoutWords,
+  type NextAttempt,
+  type Wait,
+} from "@plexus/core";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { RunState } from "../model/run.ts";
 import { failure } from "../runner/failure.ts";

@@ -59,7 +59,12 @@ export class FollowerLetter {
   }
 
   /** Waits until a doubtful event's letter, if it has one, is decided. True if it is discarded. */
-  async isDiscarded(event: EventPlace, isHeld: boolean, signal: AbortSignal, onHeld: () => void): Promise<boolean> {
+  async isDiscarded(
+    event: EventPlace,
+    isHeld: boolean,
+    signal: AbortSignal,
+    onHeld: () => void,
+  ): Promise<boolean> {
     for (let wasHeld = isHeld; ; wasHeld = true) {
       const state = await this.#letters.stateOf(`${event.sequence} ${event.index}`, this.#title);
       if (state !== "pending") return state === "none" && wasHeld;

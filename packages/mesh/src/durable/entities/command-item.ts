@@ -203,7 +203,13 @@ export class CommandItem implements WorkItem<Outcome | undefined> {
     const { attempt, history } = this;
     const { postponed: times = 0, since = Date.now() } = postponed?.refusals ?? {};
     const refusals = { postponed: times + 1, since };
-    const next: NextAttempt = { attempt, delayMs: OTHER_HOST_MS, waitsFor: "host", reason: "host", refusals };
+    const next: NextAttempt = {
+      attempt,
+      delayMs: OTHER_HOST_MS,
+      waitsFor: "host",
+      reason: "host",
+      refusals,
+    };
     const facts = { ...this.facts(), kind: "command", owner: entity, attempt, history };
     await this.postpone(error, next, countPause(host.services.runtime, facts, error, next));
     return "left";
@@ -238,7 +244,13 @@ export class CommandItem implements WorkItem<Outcome | undefined> {
   /** Keeps a doubtful command first in its key's order, until an operator decides. */
   #held(cause: MeshError): Postponed {
     const { attempt } = this;
-    return new Postponed({ attempt, delayMs: HELD_POLL_MS, reason: "dead letter", cause, endWait: undefined });
+    return new Postponed({
+      attempt,
+      delayMs: HELD_POLL_MS,
+      reason: "dead letter",
+      cause,
+      endWait: undefined,
+    });
   }
 
   get #patience(): Patience {

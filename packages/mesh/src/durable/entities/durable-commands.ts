@@ -102,7 +102,9 @@ export class DurableCommands {
   }
 
   get waits(): Omit<HeldWait, "kind" | "name">[] {
-    return this.#halted ? [{ reason: "halted", count: 0, command: this.#halted }] : this.#postponed.waits;
+    return this.#halted
+      ? [{ reason: "halted", count: 0, command: this.#halted }]
+      : this.#postponed.waits;
   }
 
   /** Polls for commands whose notification was missed. */

@@ -133,7 +133,11 @@ export class EntityPartition extends HostedPartition implements LaneContext {
   }
 
   override commandWaits() {
-    return this.#lane?.waits.map((one) => ({ kind: "command" as const, name: this.entity, ...one }));
+    return this.#lane?.waits.map((one) => ({
+      kind: "command" as const,
+      name: this.entity,
+      ...one,
+    }));
   }
 
   obeyHalts(): void {

@@ -29,9 +29,17 @@ const STALLS = {
   noHost: stall("no host", "NO_AGENT", "The listener has no host."),
   paused: stall("paused", "HALTED", "The listener is paused."),
   halted: stall("halted", "HALTED", "The listener is halted."),
-  untaken: stall("too few hosts", "OVERLOADED", "No host has taken its task. All slots may be in use."),
+  untaken: stall(
+    "too few hosts",
+    "OVERLOADED",
+    "No host has taken its task. All slots may be in use.",
+  ),
   ended: stall("slow handler", "TIMEOUT", "Its task has ended, but is still in the queue."),
-  noTask: stall("slow handler", "TIMEOUT", "It waits for a quiet time, or no host can queue its task."),
+  noTask: stall(
+    "slow handler",
+    "TIMEOUT",
+    "It waits for a quiet time, or no host can queue its task.",
+  ),
 };
 
 function stall(waitsFor: WaitingReason, code: string, message: string) {
@@ -175,7 +183,12 @@ async function causeOf(
   const key = eventOf(message)?.key ?? "";
   if (queued === undefined) {
     const letter = summarize(message);
-    return { key, state: "dead_letter", waitsFor: "dead letter", reason: { code: letter.reason, message: letter.message } };
+    return {
+      key,
+      state: "dead_letter",
+      waitsFor: "dead letter",
+      reason: { code: letter.reason, message: letter.message },
+    };
   }
   const last = parseHistory(queued.header(HISTORY)).at(-1);
   const { code, message: text = "" } = queuedStatus(queued, run).waitsFor ?? last ?? {};

@@ -226,7 +226,11 @@ export class OwnerRecords {
     const last = note?.sequence === sequence ? note.history.at(-1) : undefined;
     if (last === undefined) return undefined;
     const { code, message, postponed } = last;
-    return { state: postponed ? "postponed" : "retrying", waitsFor: waitAfter(last).reason, reason: { code, message } };
+    return {
+      state: postponed ? "postponed" : "retrying",
+      waitsFor: waitAfter(last).reason,
+      reason: { code, message },
+    };
   }
 
   /** Lists the numbers of an event's notes, the latest first. */

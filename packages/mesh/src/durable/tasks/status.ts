@@ -1,4 +1,11 @@
-import { KINDS, fromWireError, type TaskState, type WireError, waitAfter, type WaitingReason } from "@plexus/core";
+import {
+  KINDS,
+  fromWireError,
+  type TaskState,
+  type WireError,
+  waitAfter,
+  type WaitingReason,
+} from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { AWAITS_TURN, parkedAt, addressOf } from "../../transport/tasks/task-lane.ts";
 import { HISTORY, finalState, handlesOf, parseHistory, readResult } from "./message.ts";

@@ -65,10 +65,23 @@ export function remedyFor(reason: WaitingReason, { kind }: WorkSource): string {
 }
 
 /** The reasons that also hold up the work which no host has tried yet. */
-export const SHARED = new Set<WaitingReason>(["provider", "retry", "budget", "broker", "store", "host", "halt"]);
+export const SHARED = new Set<WaitingReason>([
+  "provider",
+  "retry",
+  "budget",
+  "broker",
+  "store",
+  "host",
+  "halt",
+]);
 
 /** The reasons that are a queue's ordinary life, unless the wait is long. */
-export const ORDINARY = new Set<WaitingReason>(["rate-limit", "capacity", "too few hosts", "slow handler"]);
+export const ORDINARY = new Set<WaitingReason>([
+  "rate-limit",
+  "capacity",
+  "too few hosts",
+  "slow handler",
+]);
 
 /** An ordinary wait is reported once it has lasted this long, or holds this much work. */
 export const LATE = { ms: 30_000, count: 1_000 };

@@ -88,8 +88,11 @@ export class MessageCounter {
     return anew;
   }
 
-  readonly returns: Chains["tally"]["returns"] = (agent) => async (key, calls) =>
-    (agent ? await this.#stored(agent, { key, calls, messages: 1 }) : this.#add(key)) <= calls;
+  readonly returns: Chains["tally"]["returns"] = (agent) => async (key, calls) => {
+    if (agent) return (await this.#stored(agent, { key, calls, messages: 1 })) <= calls;
+    // A refused return is not counted, because it asks again when its loop is continued.
+    return (this.#counts.get(key) ?? 0) < calls && this.#add(key) <= calls;
+  };
 
   /**
    * An expense goes to the streams of the payer and of the cascade's last listener, the same way as

@@ -247,7 +247,10 @@ const TABLE = {
     subscribe: [],
   },
   "show messages": { publish: ["{mesh}.tap"], subscribe: ["{mesh}.tap.>", "{mesh}.evt.>"] },
-  "be seen by tools": { publish: ["{mesh}.tap.>", "_INBOX.{mesh}.*.waits"], subscribe: ["{mesh}.tap", "{mesh}.ctl.waits", "$SRV.>"] },
+  "be seen by tools": {
+    publish: ["{mesh}.tap.>", "_INBOX.{mesh}.*.waits"],
+    subscribe: ["{mesh}.tap", "{mesh}.ctl.waits", "$SRV.>"],
+  },
   "make streams": { publish: ["$JS.API.STREAM.CREATE.*"], subscribe: [] },
 };
 

@@ -160,7 +160,9 @@ export class TaskRun implements AskingRun, GatedRun, HandledTask, HeldRun, WorkI
       ...(this.receiving && { receiving: true }),
       ...(shards && { shards }),
       ...idlenessOf(this),
-      ...(code === undefined || message === undefined ? {} : { waitsFor: { code, message }, reason }),
+      ...(code === undefined || message === undefined
+        ? {}
+        : { waitsFor: { code, message }, reason }),
     };
   }
 
