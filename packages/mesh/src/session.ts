@@ -23,7 +23,7 @@ import { Halts } from "./runtime/halts.ts";
 import { refreshGauges } from "./hosting/gauges.ts";
 import { Health } from "./runtime/health.ts";
 import { Hosting, type HostingContext } from "./hosting/hosting.ts";
-import { WaitReporter } from "./runtime/held-waits.ts";
+import { WaitReporter } from "./runtime/control/held-waits.ts";
 import { Inbox } from "./runtime/inbox.ts";
 import { Leases } from "./data/leases/leases.ts";
 import type { Logger } from "./base/log.ts";

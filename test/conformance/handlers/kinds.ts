@@ -23,8 +23,10 @@ export interface HandlerKind {
 /** How long a test waits for anything. */
 export const PATIENTLY = { timeout: 30_000, interval: 20 };
 
-const pausesOf = ({ pause }: HostOptions = {}) => ({ first: pause ?? "100ms", max: pause ?? "1s" }) as const;
-const retryOf = (options?: HostOptions) => ({ attempts: 10, ...pausesOf(options), wait: "1h" }) as const;
+const pausesOf = ({ pause }: HostOptions = {}) =>
+  ({ first: pause ?? "100ms", max: pause ?? "1s" }) as const;
+const retryOf = (options?: HostOptions) =>
+  ({ attempts: 10, ...pausesOf(options), wait: "1h" }) as const;
 const signature = { input: z.number(), output: z.void() };
 const eventsOf = (name: string) =>
   topic(name, { schema: z.number(), key: () => "key", durable: { partitions: 1 } });
@@ -41,14 +43,15 @@ export function porter(options?: HostOptions) {
   });
 }
 
-const teller = (options?: HostOptions) => entity("teller", {
-  state: z.null(),
-  initial: null,
-  events: { done: z.null() },
-  fold: { done: () => null },
-  commands: { run: { ...signature, retry: retryOf(options) } },
-  partitions: 1,
-});
+const teller = (options?: HostOptions) =>
+  entity("teller", {
+    state: z.null(),
+    initial: null,
+    events: { done: z.null() },
+    fold: { done: () => null },
+    commands: { run: { ...signature, retry: retryOf(options) } },
+    partitions: 1,
+  });
 const Diary = journal("diary", { events: { asked: z.number() } });
 
 export const KINDS = {
@@ -59,7 +62,11 @@ export const KINDS = {
   },
   listener: {
     host(mesh, handler, options) {
-      const run = { on: eventsOf("parcels"), durable: { retry: retryOf(options) }, ...timeoutOf(options) };
+      const run = {
+        on: eventsOf("parcels"),
+        durable: { retry: retryOf(options) },
+        ...timeoutOf(options),
+      };
       const Sorter = agent("sorter", { capabilities: { run } });
       return mesh.host(Sorter, { run: voided(handler) }, drainOf(options));
     },
@@ -75,7 +82,8 @@ export const KINDS = {
     send: (mesh, piece) => mesh.publish(eventsOf("letters"), piece),
   },
   command: {
-    host: (mesh, handler, options) => mesh.host(teller(options), { run: voided(handler) }, drainOf(options)),
+    host: (mesh, handler, options) =>
+      mesh.host(teller(options), { run: voided(handler) }, drainOf(options)),
     send: (mesh, piece) => mesh.get(teller(), "key").run.send(piece),
   },
   follower: {

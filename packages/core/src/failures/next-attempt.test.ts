@@ -71,7 +71,11 @@ test.each([
 });
 
 test("an absent agent and a full store are ordinary failures for a caller who needs a quick error", () => {
-  expect(decide(absent, { caller: "request" })).toEqual({ attempt: 2, delayMs: 100, reason: "host" });
+  expect(decide(absent, { caller: "request" })).toEqual({
+    attempt: 2,
+    delayMs: 100,
+    reason: "host",
+  });
   expect(decide(limit(STREAM_FULL), { caller: "request" })).toBeUndefined();
 });
 

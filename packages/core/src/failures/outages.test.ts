@@ -108,7 +108,9 @@ test("a task's pause for Retry-After is measured as a wait, although it uses an 
   const facts = { ...task, attempt: 1, history: [], patience: PATIENT };
   for (const error of [refusal(500), refusal(429, { "retry-after": "3600" })])
     countPause(observer, facts, error, nextAttempt({ ...facts, error, accident: true })!);
-  expect(waiting.mock.calls).toMatchObject([["task", "depot", { attempt: 2, reason: "rate-limit" }]]);
+  expect(waiting.mock.calls).toMatchObject([
+    ["task", "depot", { attempt: 2, reason: "rate-limit" }],
+  ]);
 });
 
 /** Answers with these statuses in turn, and with the last one from then on. */

@@ -1,9 +1,9 @@
 import { KINDS, encodePayload, type Envelope } from "@plexus/core";
-import { nowMs, nowUs } from "../base/clock.ts";
-import { controlFields } from "./control/control-message.ts";
-import type { Pending } from "./inbox.ts";
-import { newId, type HeldWait, type HeldWaits, type HeldWork, type Runtime } from "./runtime.ts";
-import { visitFrame } from "./visit-frame.ts";
+import { nowMs, nowUs } from "../../base/clock.ts";
+import { controlFields } from "./control-message.ts";
+import type { Pending } from "../inbox.ts";
+import { newId, type HeldWait, type HeldWaits, type HeldWork, type Runtime } from "../runtime.ts";
+import { visitFrame } from "../visit-frame.ts";
 
 const ANSWERS_MS = 500; // processes answer at once, and no list says how many there are
 
