@@ -8,7 +8,6 @@ import {
   toMeshError,
   type StoredWork,
 } from "@plexus/core";
-import type { HeldWait } from "../../runtime/runtime.ts";
 import type { ActiveKeys } from "./active-keys.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { executeOnce, type ExecutionContext } from "./command-execution.ts";
@@ -101,10 +100,9 @@ export class DurableCommands {
     return this.#execution !== undefined && this.#context.slow.has(this.#execution);
   }
 
-  get waits(): Omit<HeldWait, "kind" | "name">[] {
-    return this.#halted
-      ? [{ reason: "halted", count: 0, command: this.#halted }]
-      : this.#postponed.waits;
+  get waits() {
+    const command = this.#halted;
+    return command ? [{ reason: "halted" as const, count: 0, command }] : this.#postponed.waits;
   }
 
   /** Polls for commands whose notification was missed. */
