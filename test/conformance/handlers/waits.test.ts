@@ -107,7 +107,7 @@ test("a run shows in the report once, until it is canceled", async () => {
   await reported(operator, "workflow-press", [row]);
 
   await remoteGraph(operator, graph).cancel(thread);
-  await reported(operator, "workflow-press", []);
+  await expect.poll(() => waitingWork(operator), PATIENTLY).toEqual([]);
 });
 
 test("a run that its host has left waits for another", async () => {

@@ -114,7 +114,7 @@ async function surveyRuns(mesh: Mesh, contract: Entity, waits: HeldWait[]): Prom
   const failed = surveyOf(waits);
   let { open } = failed;
   if (halt || !hasHost)
-    for await (const some of await listed(mesh, contract, { unfinished: "due" }))
+    for await (const some of await threadsOf(mesh, contract, { unfinished: "due" }))
       open += some.filter(({ state }) => state === "busy").length;
   return [{ kind: "run", name, survey: { ...failed, open, hasHost }, halt }];
 }
@@ -123,7 +123,7 @@ async function surveyTurns(mesh: Mesh, contract: Entity): Promise<Surveyed[]> {
   const { name } = contract;
   const read = async (query: Partial<ThreadQuery>, most = Infinity) => {
     const all: Turn[] = [];
-    for await (const some of await listed(mesh, contract, query)) {
+    for await (const some of await threadsOf(mesh, contract, query)) {
       const own = some.filter(({ thread }) => !isHandoffLock(thread));
       if (all.push(...(await Promise.all(own.map(turnOf)))) >= most) break;
     }
@@ -144,7 +144,7 @@ async function surveyTurns(mesh: Mesh, contract: Entity): Promise<Surveyed[]> {
   ];
 }
 
-async function listed(mesh: Mesh, contract: Entity, query: Partial<ThreadQuery>) {
+async function threadsOf(mesh: Mesh, contract: Entity, query: Partial<ThreadQuery>) {
   const indexing = { classify: () => ({ flags: 0 }), usualFlags: 0 };
   return (await mesh.threads(contract).listing({ indexing, flags: 0, ...query })).batches;
 }

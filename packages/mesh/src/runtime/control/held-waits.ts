@@ -67,7 +67,7 @@ export class WaitReporter implements HeldWaits {
 
   #answer({ id, name }: Envelope, reply: string): void {
     const { outbox, chains, client: sender } = this.#runtime;
-    const all = [...this.#sources].flatMap((source) => [...source()]);
+    const all = [...this.#sources].flatMap((source) => Array.from(source()));
     const alike = Map.groupBy(all, (one) => [one.kind, one.name, one.reason, one.command].join());
     const waits = Array.from(alike.values(), (some) => ({
       ...some[0]!,
