@@ -13,13 +13,13 @@ export function isInterruption(error: MeshError): boolean {
 
 /**
  * Returns the error with which a task or node fails when its code has thrown this. Readers of all
- * releases take `CANCELED` and `INPUT_REQUIRED` for the state of the work itself, so these become
- * the cause of an `AGENT_FAILED` if they are about an operation.
+ * releases take `CANCELED`, `INPUT_REQUIRED` and `DOUBTFUL_EFFECT` for the state of the work itself,
+ * so these become the cause of an `AGENT_FAILED` if they are about an operation.
  */
 export function asOwnFailure<Thrown>(thrown: Thrown): Thrown | MeshError {
   if (!isOfOperation(thrown)) return thrown;
   const { code, message } = thrown;
-  if (code !== "CANCELED" && code !== "INPUT_REQUIRED") return thrown;
+  if (code !== "CANCELED" && code !== "INPUT_REQUIRED" && code !== "DOUBTFUL_EFFECT") return thrown;
   return new MeshError("AGENT_FAILED", `An operation has ended with ${code}: ${message}`, {
     cause: thrown,
     retryable: thrown.retryable || isInterruption(thrown),

@@ -3,6 +3,7 @@ import { z } from "zod";
 import type { CommandOptions } from "../entities/command-route.ts";
 import type { Session } from "../../session.ts";
 import { owningTenant } from "../../runtime/handler-context.ts";
+import { keyedId } from "../tasks/keyed-task.ts";
 import { ThreadStore } from "../threads/threads.ts";
 import { agentOf, inputAt } from "./definition.ts";
 import { withInput } from "./large-input.ts";
@@ -32,6 +33,14 @@ export class ScheduledWork implements Firings {
     const input = inputAt(await withInput(this.#session, schedule), due);
     const tenant = schedule.tenant ?? (manual ? owningTenant(manual) : DEFAULT_TENANT);
     if ("graph" in target) return forTenant(tenant, () => this.#run(schedule, key, input));
+    // A leader of 0.9.0 fires without the tenant, and may have died before it noted this firing.
+    const plainId = keyedId(target.agent, target.capability, `schedule:${key}`);
+    const { store } = this.#session.tasks.services(target.agent);
+    if (
+      tenant !== DEFAULT_TENANT &&
+      ((await store.queued(plainId)) ?? (await store.result(plainId)))
+    )
+      return plainId;
     const task = await this.#session.tasks.submitByName(target.agent, target.capability, input, {
       key: `schedule:${key}`,
       tenant,

@@ -7,6 +7,7 @@ import {
   settledWithin,
   toMeshError,
   isDoubtful,
+  asOwnFailure,
   type AttemptFailure,
   type AttemptedWork,
   type GateResult,
@@ -211,7 +212,9 @@ export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<E
   #read(outcome: Outcome): Outcome | Promise<Outcome> {
     if (outcome === "left" || !("error" in outcome) || this.released) return outcome;
     const stop = this.checkStop();
-    if (stop || isDoubtful(outcome.error)) return stop ?? { error: outcome.error, final: true };
+    if (stop) return stop;
+    // The doubt of a task that the handler has awaited is no doubt about its own records.
+    if (isDoubtful(outcome.error)) return { error: asOwnFailure(outcome.error), final: true };
     return this.item.judge?.(outcome, this.#execution) ?? outcome;
   }
 

@@ -51,7 +51,8 @@ export function permit(allow: AllowedSubjects, grant: Grant): void {
   if (records) keepRecords(allow, records.name, "tasks", "effects");
   const letters = failedWorkRecords(grant);
   const hasEffects = grant.kind === (grant.right === "follows" ? "journal" : "entity");
-  if (letters && hasEffects) keepRecords(allow, letters.name, "dead", "tasks", "effects");
+  if (letters && hasEffects)
+    keepRecords(allow, letters.name, "dead", "tasks", "effects", "results");
   else if (letters) keepRecords(allow, letters.name, "dead");
   const { right, kind, name, forgettable, only } = grant;
   const onlyAsks = right === "calls" || right === "drains" || (only && right !== "submits");
@@ -293,7 +294,7 @@ function work(allow: AllowedSubjects, grant: Grant): void {
 function keepRecords(
   allow: AllowedSubjects,
   name: string,
-  ...purged: ("tasks" | "effects" | "dead")[]
+  ...purged: ("tasks" | "effects" | "dead" | "results")[]
 ): void {
   const { root, stream } = allow.subjectsOf(name);
   if (root === allow.mesh) return;

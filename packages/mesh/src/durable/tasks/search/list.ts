@@ -7,7 +7,7 @@ import type { TaskServices } from "../services.ts";
 import { clearStatus, endedStatus, queuedStatus, type TaskStatus } from "../status.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import { withinLimits } from "./capability-limits.ts";
-import { runningTasks } from "../host-query.ts";
+import { runningTasks, type HostReport } from "../host-query.ts";
 import { noneWithoutStream } from "../../../transport/jetstream/error.ts";
 import { taskId } from "../../../transport/tasks/task-lane.ts";
 
@@ -62,7 +62,12 @@ export async function listTasks(
     if (state === "working") {
       // Running tasks may be anywhere in a long queue, so look each one up by its id.
       const own = [...runs.values()].filter((run) => agent === "*" || run.agent === agent);
-      const messages = await Promise.all(own.map((run) => store.queued(run.task)));
+      const open = async ({ task }: HostReport) => {
+        // A caller may learn of a result before the host that has stored it does.
+        const [queued, result] = await Promise.all([store.queued(task), store.result(task)]);
+        return result ? undefined : queued;
+      };
+      const messages = await Promise.all(own.map(open));
       return messages.map((one) => one && pick(one)).filter((entry) => entry !== undefined);
     }
     const subject = runtime.subjects.task(agent, capability, "*", "*", "*");
