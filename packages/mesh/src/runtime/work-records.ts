@@ -29,7 +29,7 @@ export interface Records extends ResultRecords {
 export interface RecordedWork {
   readonly kind: WorkKind;
   readonly owner: string;
-  /** The scope of the entity or journal in the key directory. */
+  /** The scope of the work's input in the key directory, such as `journal:orders`. If that is confidential, the records must be too. */
   readonly source: string;
   /** A dead letter with the same `key` and `name` keeps the effects for its retry. */
   readonly key: string;

@@ -24,7 +24,7 @@ import { journalSource, type EventSource } from "./event-source.ts";
 import { compactJournal, type CompactOptions, type Compacted } from "./compact.ts";
 import { validateKey } from "../../base/key.ts";
 import { type JournalSubscription, type Position, Follower } from "./follower.ts";
-import type { DeathCount, FollowHandler } from "./followed-event.ts";
+import type { FollowHandler } from "./followed-event.ts";
 import type { JournalEvent, NewEvent } from "./record.ts";
 import type { JournalContext } from "./context.ts";
 import { KeyAccess } from "./key-access.ts";
@@ -32,6 +32,7 @@ import { MAX_BATCH, JournalWriter } from "./writer.ts";
 import { NamedFollower } from "./named-follower.ts";
 import { checkPlace, readRecords, lastSequence, sequenceAt, type Place } from "./record-reader.ts";
 import { forgotten, unlessForgotten } from "../../runtime/personal-keys.ts";
+import type { DeathCount } from "../../runtime/executor/held-item.ts";
 
 /** Options of {@link JournalClient.read}. */
 export interface ReadOptions {

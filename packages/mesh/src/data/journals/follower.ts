@@ -11,14 +11,7 @@ import {
 } from "@plexus/core";
 import { drainLimits, type DrainLimits } from "../../base/drain-limits.ts";
 import { Lifetime } from "../../base/lifetime.ts";
-import {
-  FollowedEvent,
-  followerExecutor,
-  type DeathCount,
-  type EventFollower,
-  type FollowHandler,
-  type FollowerExecutor,
-} from "./followed-event.ts";
+import { FollowedEvent, RETRY, type EventFollower, type FollowHandler } from "./followed-event.ts";
 import { clearEventsOf } from "./record.ts";
 import type { JournalServices } from "./services.ts";
 import type { Delivery } from "../../transport/pulling/delivery.ts";
@@ -27,6 +20,11 @@ import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { unlessForgotten } from "../../runtime/personal-keys.ts";
 import type { HeldWait } from "../../runtime/runtime.ts";
 import { FollowerLetter } from "./follower-letter.ts";
+import {
+  heldExecutor,
+  type DeathCount,
+  type HeldExecutor,
+} from "../../runtime/executor/held-item.ts";
 
 /** A reader's position in a journal, given as the last event that the reader has handled. */
 export interface Position {
@@ -70,7 +68,7 @@ export class Follower implements JournalSubscription {
   readonly #services: JournalServices;
   readonly #journal: Journal;
   readonly #follower: EventFollower;
-  readonly #executor: FollowerExecutor;
+  readonly #executor: HeldExecutor;
   readonly #inheritsBudget: boolean;
   readonly #handled: (position: TimedPosition) => void;
   readonly #limits: DrainLimits;
@@ -111,14 +109,18 @@ export class Follower implements JournalSubscription {
     };
     this.#follower = {
       runtime,
+      kind: "follower",
       journal: journal.name,
+      source: `journal:${journal.name}`,
+      isStored: Boolean(name),
+      retry: RETRY,
       owner: name ? `${journal.name}.${name}` : journal.name,
       handler,
       stopping: this.#stopping.signal,
       letter: name ? new FollowerLetter(runtime, journal, name, "follower", retry) : undefined,
       count: deaths,
     };
-    this.#executor = followerExecutor(runtime, this.#follower.owner, Boolean(name));
+    this.#executor = heldExecutor(this.#follower, false);
     this.#inheritsBudget = inheritBudget;
     this.#position = after;
     // Start at the position's own append, which may have unhandled events left.
@@ -238,7 +240,7 @@ export class Follower implements JournalSubscription {
       const facts = { id, sender, trace: envelope.trace, lineage, depth: 0 };
       this.#current = new FollowedEvent(this.#follower, event, record, facts, !this.#current);
       if (this.#isRetried) this.#current.retryNow();
-      if (!(await this.#current.untilHandled(this.#executor))) return;
+      if (!(await this.#current.untilEnded(this.#executor))) return;
       this.#isRetried = false;
       this.#position = { sequence, index: event.index, storedAt };
       this.#handled(this.#position);

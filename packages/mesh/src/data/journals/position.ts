@@ -1,7 +1,7 @@
 import { MeshError, settledWithin } from "@plexus/core";
-import type { DeathCount } from "./followed-event.ts";
 import type { TimedPosition } from "./follower.ts";
 import type { Compactions } from "./compactions.ts";
+import type { DeathCount } from "../../runtime/executor/held-item.ts";
 
 /** A stored position, with the fencing token of the leader that may advance it. */
 interface PositionRecord extends TimedPosition {
