@@ -5,6 +5,7 @@ import { keep } from "../runtime/halts/requests.ts";
 import type { Mesh } from "../mesh.ts";
 import type { PausedLoop } from "../runtime/message-chains.ts";
 import { sessionOf } from "../session-of.ts";
+import { limitOfLoop } from "../runtime/chains/loop-pauses.ts";
 
 /** A busy process may answer late, and an operator should not be told that its loop is unknown. */
 const FIND_MS = 3_000;
@@ -30,11 +31,12 @@ async function findLoops(mesh: Pick<Mesh, "agents">, wanted?: string): Promise<P
 
 /** @internal Lets a paused loop come back as often again. Resolves with its new limit. */
 export async function continueLoop(mesh: Pick<Mesh, "agents">, id: string): Promise<number> {
-  const paused = (await findLoops(mesh, id)).find((one) => one.id === id);
-  if (paused === undefined)
+  if (!(await findLoops(mesh, id)).some((one) => one.id === id))
     throw new MeshError("NO_TASK", `${quote(id)} is no paused loop. plexus doctor lists them.`);
-  const { halting, audit, log } = sessionOf(mesh);
-  const order = { loop: id, limit: 2 * paused.returns };
+  const session = sessionOf(mesh);
+  const { halting, audit, log } = session;
+  // The answers of other processes are not signed, so the limit comes from the orders.
+  const order = { loop: id, limit: 2 * limitOfLoop(session.requireOpen().halts, id) };
   await halting.change("continued", (now = []) =>
     [...now.filter(({ loop }) => loop !== id), order].slice(-MAX_ORDERS),
   );

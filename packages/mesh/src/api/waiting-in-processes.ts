@@ -22,8 +22,8 @@ export async function surveyProcesses(mesh: Mesh): Promise<Surveyed[]> {
   const { QuestionReader } = await import("../durable/questions/reader.ts");
   const reader = new QuestionReader(sessionOf(mesh), mesh);
   const mayRead = (name: string) => reader.mayRead(`agent:${name}`);
-  const [{ waits }, askers = [], stored] = await Promise.all([
-    sessionOf(mesh).requireOpen().waits.ask(),
+  const [{ waits } = { waits: [] }, askers = [], stored] = await Promise.all([
+    sessionOf(mesh).requireOpen().waits.ask().catch(UNLESS_REFUSED),
     reader.askers.all().catch(UNLESS_REFUSED),
     storedCommands(mesh, mayRead),
   ]);

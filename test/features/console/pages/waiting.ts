@@ -43,7 +43,7 @@ export function waitingPages(openConsole: OpenConsole): void {
     await publish(Tickets, 40, 10);
     await t.visit("/");
     await shown("triage.sort").toMatch(
-      /^triage.sort .* 40 outage .*Come back later.*More hosts do not help/,
+      /^triage.sort .* 40 provider .*Come back later.*More hosts do not help/,
     );
     const line = /triage.sort has 40 open events of topic tickets.{customer}: provider/;
     await expect.poll(async () => (await run("doctor")).stdout, { timeout: 60_000 }).toMatch(line);
@@ -135,7 +135,7 @@ export function waitingPages(openConsole: OpenConsole): void {
     await conversation(t.mesh, "desk", "d").send("An event", { unattended: true }).accepted;
     await t.visit("/");
     await shown("assistant-desk").toMatch(
-      /desk turns 1 outage .*\n.*failed turns 1 outage .*plexus conversations desk/,
+      /desk turns 1 provider .*\n.*failed turns 1 provider .*plexus conversations desk/,
     );
   });
 }

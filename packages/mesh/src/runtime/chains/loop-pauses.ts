@@ -12,6 +12,11 @@ const NOTED_RETURNS = 100;
 const SHOWN_MS = 15 * 60_000;
 const MAX_SHOWN = 100;
 
+/** The number of returns at which a loop pauses. */
+export function limitOfLoop({ continued }: Runtime["halts"], id: string): number {
+  return continued?.find(({ loop }) => loop === id)?.limit ?? loopLimit.returns;
+}
+
 /** Pauses the stored work that has come round a loop too often, and reports such loops. */
 export class LoopPauses {
   readonly #runtime: Runtime;
@@ -74,8 +79,6 @@ export class LoopPauses {
   }
 
   #limit(id: string): number {
-    return (
-      this.#runtime.halts.continued?.find(({ loop }) => loop === id)?.limit ?? loopLimit.returns
-    );
+    return limitOfLoop(this.#runtime.halts, id);
   }
 }

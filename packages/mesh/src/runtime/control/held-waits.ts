@@ -1,4 +1,5 @@
-import { KINDS, encodePayload, type Envelope } from "@plexus/core";
+import { z } from "zod";
+import { KINDS, encodePayload, isCascadeId, isRequestLoop, type Envelope } from "@plexus/core";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { controlFields } from "./control-message.ts";
 import type { Pending } from "../inbox.ts";
@@ -6,6 +7,25 @@ import { newId, type HeldWait, type HeldWaits, type HeldWork, type Runtime } fro
 import { visitFrame } from "../visit-frame.ts";
 
 const ANSWERS_MS = 500; // processes answer at once, and no list says how many there are
+
+const ANSWER = z.object({
+  waits: z.array(
+    z.object({
+      kind: z.string(),
+      name: z.string(),
+      count: z.int().nonnegative(),
+      reason: z.string(),
+      code: z.string().nullish(),
+      since: z.number().nullish(),
+      command: z.string().nullish(),
+    }),
+  ),
+  loops: z.array(z.object({ id: z.string().refine(isLoopId), way: z.string(), returns: z.int() })),
+});
+
+function isLoopId(id: string): boolean {
+  return isCascadeId(id) || isRequestLoop(id);
+}
 
 /**
  * Tells other processes of the work that waits in this one's memory. The registry lists only the
@@ -38,7 +58,7 @@ export class WaitReporter implements HeldWaits {
   ask(withinMs = ANSWERS_MS, suffices?: (answer: HeldWork) => boolean): Promise<HeldWork> {
     const { inbox, outbox, subjects } = this.#runtime;
     const all: HeldWork = { waits: [], loops: [] };
-    const { promise, resolve } = Promise.withResolvers<HeldWork>();
+    const { promise, resolve, reject } = Promise.withResolvers<HeldWork>();
     const end = (): void => {
       inbox.delete(pending.id);
       resolve(all);
@@ -47,12 +67,18 @@ export class WaitReporter implements HeldWaits {
       id: newId(),
       frame: undefined,
       target: undefined,
+      subject: subjects.waits,
       deadlineMs: nowMs() + withinMs,
       answer({ value }) {
+        if (!ANSWER.safeParse(value).success) return; // any member may have sent it
         const answer = value as HeldWork;
         all.waits.push(...answer.waits);
         all.loops.push(...answer.loops);
         if (suffices?.(answer)) end();
+      },
+      refused(error) {
+        reject(error);
+        end();
       },
       notDelivered: end,
       lost: end,

@@ -248,7 +248,7 @@ const TABLE = {
   },
   "show messages": { publish: ["{mesh}.tap"], subscribe: ["{mesh}.tap.>", "{mesh}.evt.>"] },
   "be seen by tools": {
-    publish: ["{mesh}.tap.>", "_INBOX.{mesh}.*.waits"],
+    publish: ["{mesh}.tap.>", "_INBOX.{mesh}.*.waits", "_INBOX.{mesh}.*.*.waits"],
     subscribe: ["{mesh}.tap", "{mesh}.ctl.waits", "$SRV.>"],
   },
   "make streams": { publish: ["$JS.API.STREAM.CREATE.*"], subscribe: [] },

@@ -24,7 +24,7 @@ const MAX_LOGGED = 1_000;
 /** Subscriptions that serve observers or coordinate stream upkeep. A process can do its work without permission for them. */
 const FOR_OTHERS = /^\$SRV\.|^[^.]+\.(?:tap|drain\..+|ctl\.(?:domain|replicas|waits))$/;
 /** Subjects that a process tries on its own initiative, and can do without. */
-const OPTIONAL = /^\$SRV\.|^[^.]+\.(?:tap(?:\.[^>]*)?|ctl\.(?:domain|replicas))$/;
+const OPTIONAL = /^\$SRV\.|^[^.]+\.(?:tap(?:\.[^>]*)?|ctl\.(?:domain|replicas|waits))$/;
 
 interface RefusingLink {
   readonly mesh: string;
