@@ -7,6 +7,7 @@ import {
   type Subjects,
   type Isolation,
   type Wait,
+  type WorkKind,
 } from "@plexus/core";
 import type { FailedWork, WorkOwner } from "../base/failed-work.ts";
 import type { Auditor } from "./auditor.ts";
@@ -111,7 +112,7 @@ export interface OfferedAnswers {
 
 /** An amount of work that waits in the memory of its process. @internal */
 export interface HeldWait extends Wait {
-  readonly kind: "command" | "follower" | "run";
+  readonly kind: WorkKind;
   /** The entity, the graph, or the journal followed by the follower's name. */
   readonly name: string;
   readonly count: number;
