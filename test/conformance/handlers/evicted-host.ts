@@ -1,8 +1,8 @@
-// Hosts every kind. Each execution records one effect more than the last, writes its kind, and hangs.
+// Hosts every kind. Each execution records `steps` effects, writes its kind, and hangs.
 import { connect } from "@plexus/mesh";
 import { KINDS, type HandlerKind } from "./kinds.ts";
 
-const [servers, name, steps] = process.argv.slice(2) as [string, string, string];
+const [servers, name, steps, send] = process.argv.slice(2) as [string, string, string, string?];
 const mesh = await connect({ servers, mesh: name, http: false });
 await Promise.all(
   Object.entries<HandlerKind>(KINDS).map(async ([kindName, kind]) => {
@@ -12,6 +12,6 @@ await Promise.all(
       console.log(`${kindName} has got on`);
       await new Promise(() => undefined);
     });
-    if (steps === "1") await kind.send(mesh, 1);
+    if (send) await kind.send(mesh, 1);
   }),
 );
