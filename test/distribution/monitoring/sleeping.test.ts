@@ -1,9 +1,10 @@
-import { agent, topic } from "@plexus/core";
+import { agent, role, topic } from "@plexus/core";
 import { waitingWork, type Mesh } from "@plexus/mesh";
 import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
-import { gate, upTo, useMeshes } from "../../support/mesh.ts";
+import { gate, silent, upTo, useMeshes } from "../../support/mesh.ts";
+import { startSecured } from "../../support/secured.ts";
 import { lowerWaitingLimit } from "../../support/waiting-limit.ts";
 
 const meshes = useMeshes();
@@ -37,6 +38,19 @@ test("sleeping events are neither stalled nor runnable, on their host or at the 
 
   await Promise.all(upTo(1_000).map(() => mesh.publish(Trials, { user: "u0" })));
   await expect.poll(() => waitingWork(mesh), PATIENT).toEqual([]);
+});
+
+test("an operator's report leaves out the sleeping events of an isolated agent", async () => {
+  const roles = [
+    role("sales", { hosts: [Sales], subscribes: [Trials], publishes: [Trials] }),
+    role("operator", { reads: [Sales], subscribes: [Trials], operates: ["inspect"] }),
+  ];
+  await using secured = await startSecured(roles, { log: silent });
+  const [mesh, operator] = [await secured.join("a", "sales"), await secured.join("b", "operator")];
+  await mesh.host(Sales, { remind: (_, context) => context.sleep(["trial"], "30d") }, hosting);
+  await Promise.all(upTo(1_001).map(() => mesh.publish(Trials, { user: "ada" })));
+  await expect.poll(() => queueOf(operator, "sales"), PATIENT).toMatchObject({ resting: 1 });
+  await expect.poll(() => waitingWork(operator), PATIENT).toEqual([]);
 });
 
 test("a parent rests while its child sleeps, and not while the child hangs", async () => {

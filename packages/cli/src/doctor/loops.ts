@@ -11,7 +11,7 @@ export async function loopChecks(mesh: Mesh): Promise<Check[]> {
       check,
       status: "warn",
       detail: `${id} is paused, because its work has come back ${returns} times: ${way}`,
-      remedy: `plexus task continue ${shellWord(id)}, or plexus task cancel --cascade ${shellWord(id)}`,
+      remedy: `plexus task continue ${shellWord(id)} or plexus task cancel --cascade ${shellWord(id)}`,
     }));
   } catch (error) {
     return [notChecked(check, error)];

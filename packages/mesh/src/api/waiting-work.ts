@@ -56,7 +56,7 @@ export async function waitingWork(mesh: Mesh, known?: readonly TopicLag[]): Prom
   const session = sessionOf(mesh);
   const lags = (known ?? (await everyLag(mesh))).filter(({ replacedBy }) => !replacedBy);
   const queues = await queuedSubjects(session);
-  const runs = queues.size > 0 ? await runningTasks(session.requireOpen()) : new Map();
+  const runs = new Map(queues.size > 0 ? await hostReports(session) : []);
   const hosted = { runs, asleep: restsOf(runs).resting };
   const sources = [
     ...lags
@@ -92,6 +92,11 @@ async function everyLag({ topics }: Mesh): Promise<TopicLag[]> {
   const all = (await topics().catch(ignoring("UNAUTHORIZED"))) ?? [];
   const lags = all.map(({ topic }) => topics.lag(topic).catch(ignoring("UNAUTHORIZED")));
   return (await Promise.all(lags)).flatMap((some) => some ?? []);
+}
+
+/** The hosts of an isolated agent listen under its own subjects, so the question goes to each stream's hosts. */
+function hostReports({ tasks }: Session): Promise<[string, HostReport][]> {
+  return tasks.inAllStreams(async ({ runtime }) => [...(await runningTasks(runtime))]);
 }
 
 /** The subjects of the open tasks, by `agent.capability`. */
