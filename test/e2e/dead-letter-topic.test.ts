@@ -2,6 +2,7 @@ import { DiscardPolicy, jetstreamManager } from "@nats-io/jetstream";
 import {
   MeshError,
   agent,
+  currentWork,
   deadLetterTopic,
   role,
   topic,
@@ -110,8 +111,7 @@ test("the event is outside the budget and the cascade of the failed work", async
 test("the event keeps the task's tenant, and a huge error and input do not stop it", async () => {
   const [mesh, heard] = [await meshes.join(), [] as unknown[]];
   await mesh.host(Office, {
-    note: ({ error }, context) =>
-      void heard.push([Reflect.get(context, "tenant"), error.message.length]),
+    note: ({ error }) => void heard.push([currentWork().tenant, error.message.length]),
   });
   const quote = { input: z.string(), output: z.void(), durable };
   const Parrot = agent("parrot", { capabilities: { quote } });

@@ -133,7 +133,7 @@ test("a monitor makes no stream, and a host tells its slots and how long tasks h
   monitorMesh(mesh);
   expect(
     Object.keys(await scrape(mesh)).filter((name) => name.startsWith("stream_copies{")),
-  ).toEqual([`stream_copies{stream=KV_${meshes.name}-registry}`]);
+  ).toEqual(["leases", "registry"].map((one) => `stream_copies{stream=KV_${meshes.name}-${one}}`)); // those of connect()
   const [begun, end] = [gate(), gate()];
   await mesh.submit(Jobs, "run", 1);
   const run = (): Promise<void> => {

@@ -127,10 +127,10 @@ function StuckKeys(address: Address) {
               },
               {
                 title: "Why",
-                cell: ({ waitsFor, reason }) =>
+                cell: ({ state, waitsFor, reason }) =>
                   reason ? (
                     <span class="clip" title={reason.message}>
-                      {waitsFor && `${waitsFor}, `}
+                      {waitsFor && state !== "dead_letter" && `${waitsFor}, `}
                       {reason.code}: {reason.message}
                     </span>
                   ) : (

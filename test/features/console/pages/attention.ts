@@ -16,7 +16,7 @@ const Bank = agent("bank", {
 });
 const Orders = topic("orders", { schema: z.number(), durable: {} });
 const refund = new StateGraph({ cents: z.number() }, { name: "refund" })
-  .addNode("pay", down, { retry: { attempts: 99, first: "50ms", max: "2s" } })
+  .addNode("pay", down, { retry: { attempts: 99, first: "50ms", max: "1m" } })
   .addEdge(START, "pay")
   .addEdge("pay", END)
   .compile();
@@ -62,7 +62,7 @@ export function attentionPage(openConsole: OpenConsole): void {
       .poll(() => page.getByRole("heading", { level: 2 }).allInnerTexts())
       .toEqual([
         "Refund $900 to Ada?",
-        "Waiting work 1",
+        "Waiting work 2", // the event and the run
         "Dead letters 1",
         "Runs that repeat a failing step 1",
         "Exhausted budgets 1",

@@ -306,6 +306,7 @@ function keepRecords(
   allow.acknowledge(stream("tasks"));
   allow.publish(`${root}.task.${name}.*.open.>`, `${root}.task.barrier.*`);
   allow.publish(`${root}.done.*`, `${root}.effect.>`, `${root}.dead.>`);
+  allow.publish(`${root}.ctl.task.find`); // a list of queues asks in each stream that it may read
 }
 
 /** The subjects on which the hosts of a graph or an assistant stream their progress. */
