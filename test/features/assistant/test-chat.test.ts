@@ -87,7 +87,9 @@ test("plexus/testing loads neither the mesh, apart from a handler's context, nor
   const loaded = execFileSync(process.execPath, args, { encoding: "utf8" });
   expect(loaded).toContain("test-chat.ts");
   expect(loaded).not.toMatch(/packages\/(?:llm|workflow)\//);
-  expect(loaded).not.toMatch(/packages\/mesh\/src\/(?:index\.ts|mesh\.ts|durable\/|data\/)/);
+  expect(
+    loaded.match(/(?<=packages\/mesh\/src\/)(?:index\.ts|mesh\.ts|durable\/|data\/).*/g),
+  ).toEqual(["durable/entities/command-context.ts"]);
 });
 
 test("a test chat spends no step of its script on a title", async () => {
