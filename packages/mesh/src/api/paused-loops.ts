@@ -5,7 +5,6 @@ import { keep } from "../runtime/halts/requests.ts";
 import type { Mesh } from "../mesh.ts";
 import type { PausedLoop } from "../runtime/message-chains.ts";
 import { sessionOf } from "../session-of.ts";
-import { limitOfLoop } from "../runtime/chains/loop-pauses.ts";
 
 /** A busy process may answer late, and an operator should not be told that its loop is unknown. */
 const FIND_MS = 3_000;
@@ -36,7 +35,7 @@ export async function continueLoop(mesh: Pick<Mesh, "agents">, id: string): Prom
   const session = sessionOf(mesh);
   const { halting, audit, log } = session;
   // The answers of other processes are not signed, so the limit comes from the orders.
-  const order = { loop: id, limit: 2 * limitOfLoop(session.requireOpen().halts, id) };
+  const order = { loop: id, limit: 2 * session.requireOpen().chains.loops.limitOf(id) };
   await halting.change("continued", (now = []) =>
     [...now.filter(({ loop }) => loop !== id), order].slice(-MAX_ORDERS),
   );

@@ -88,6 +88,8 @@ export interface Chains {
     pausedAt(place: Pick<Lineage, "loop">, last: PastFailure | undefined): PausedLoop | undefined;
     /** The paused loops whose work this process has lately postponed. */
     readonly paused: PausedLoop[];
+    /** The number of returns at which a loop pauses. */
+    limitOf(id: string): number;
   };
 
   /**

@@ -12,11 +12,6 @@ const NOTED_RETURNS = 100;
 const SHOWN_MS = 15 * 60_000;
 const MAX_SHOWN = 100;
 
-/** The number of returns at which a loop pauses. */
-export function limitOfLoop({ continued }: Runtime["halts"], id: string): number {
-  return continued?.find(({ loop }) => loop === id)?.limit ?? loopLimit.returns;
-}
-
 /** Pauses the stored work that has come round a loop too often, and reports such loops. */
 export class LoopPauses {
   readonly #runtime: Runtime;
@@ -36,7 +31,7 @@ export class LoopPauses {
 
   readonly pausedAt: Chains["loops"]["pausedAt"] = ({ loop }, last) => {
     if (!loop || this.#runtime.halts.stops.has(loop.id)) return undefined;
-    const returns = this.#limit(loop.id);
+    const returns = this.limitOf(loop.id);
     if (last?.subject !== `loop ${returns}`) return undefined;
     return { id: loop.id, way: loop.way.join(" → "), returns };
   };
@@ -45,12 +40,12 @@ export class LoopPauses {
     const { stops } = this.#runtime.halts;
     return [...this.#paused.values()]
       .flatMap(({ loop, atMs }) => (nowMs() - atMs < SHOWN_MS ? loop : []))
-      .filter(({ id, returns }) => returns === this.#limit(id) && !stops.has(id));
+      .filter(({ id, returns }) => returns === this.limitOf(id) && !stops.has(id));
   }
 
   async #check(loop: Loop, last: PastFailure | undefined, count: CountReturn) {
     const { id, way } = loop;
-    const limit = this.#limit(id);
+    const limit = this.limitOf(id);
     const subject = `loop ${limit}`;
     if (last && !/^loop \d+$/.test(last.subject ?? "")) return undefined; // it was counted before
     // Paused work asks again only after an order, because the count may have expired meanwhile.
@@ -78,7 +73,9 @@ export class LoopPauses {
     this.#runtime.log.warn({ loop: { id, way: way.join(" → "), returns } }, text);
   }
 
-  #limit(id: string): number {
-    return limitOfLoop(this.#runtime.halts, id);
+  limitOf(id: string): number {
+    return (
+      this.#runtime.halts.continued?.find(({ loop }) => loop === id)?.limit ?? loopLimit.returns
+    );
   }
 }
