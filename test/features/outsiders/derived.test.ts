@@ -13,6 +13,8 @@ import { startSecured, type SecuredMesh } from "../../support/secured.ts";
 import { streamsWith } from "../../support/streams-with.ts";
 
 const SOON = { timeout: 20_000 };
+/** A follower pauses nine times before its dead letter, at random, for up to 33 seconds in all. */
+const AFTER_PAUSES = { timeout: 60_000 };
 const secret = { protection: "confidential" } as const;
 const retry = { first: "1ms", max: "1ms" } as const;
 const events = { noted: z.string() };
@@ -82,7 +84,7 @@ const failing = async (
 const letterWith = (text: string) =>
   vi.waitFor(async () => {
     expect(JSON.stringify(await site.admin.tasks.deadLetters.list())).toContain(text);
-  }, SOON);
+  }, AFTER_PAUSES);
 
 const DERIVED: Record<string, (mesh: Mesh, text: string) => Promise<unknown>> = {
   "a journal's stored projection": (mesh, text) => projected(mesh, Charts, text),
