@@ -20,7 +20,7 @@ const OLDER_HOST = {
   message: expect.stringMatching(/process 17600 on vm.* 0\.10\.0 or older.*Drain and stop/),
 };
 
-/** What a host of 0.10.0 has written, without most of its features. */
+/** The registry record of a host of 0.10.0, without most of its features. */
 const RECORD = {
   agent: "account",
   instance: "old-70k8jr-1",

@@ -18,7 +18,7 @@ export type Mobility = "working" | "bound" | "asking" | "awaiting tasks";
 
 /** Tracks what a running handler has under way, and what it waits for. */
 export class Activity {
-  /** What the handler has done outside its effects. */
+  /** These flags say whether the handler has done work outside its effects. */
   readonly deeds: Deeds = { hasUnrecordedWork: false, hasUnsafeWork: false };
   readonly #limits: TimeLimits | undefined;
   /** The effects that have begun and are not recorded yet, by their idempotency keys. */

@@ -30,7 +30,7 @@ import { EffectGate } from "./effect-gate.ts";
 import type { Records } from "../work-records.ts";
 import { TimeLimits, type Timing } from "./time-limits.ts";
 
-/** What a kind of work states about one execution of its handler. */
+/** The settings that a kind of work gives to one execution of its handler. */
 export interface ExecutionSpec<Task extends RunningTask | undefined = RunningTask | undefined> {
   readonly message: Handled;
   /** Undefined for a subscriber's handler. */

@@ -1,4 +1,4 @@
-// What a kind of stored work gives to the executor. docs/internals/architecture.md lists the steps.
+// Each kind of stored work implements these types for the executor. docs/internals/architecture.md lists the steps.
 import type {
   AttemptFailure,
   Gate,
