@@ -284,9 +284,12 @@ export class StoredLetters {
     kept: Record<string, string>,
     blob?: NewBlob,
   ): Promise<void> {
-    const { runtime, store } = this.#services;
+    const { runtime, js, store } = this.#services;
     const headers = { [RECHECK]: "1", ...kept };
-    const expect = { sequence: 0, subject: runtime.subjects.task("*", "*", "*", "*", id) };
+    // Work that is no task has one lane. Its host may store a pin with the same id at any time.
+    const hasOneLane = ABOUT in kept || isTopicAgent(addressOf(origin).agent);
+    const subject = hasOneLane ? origin : runtime.subjects.task("*", "*", "*", "*", id);
+    const expect = { sequence: 0, subject };
     let writes = 0;
     try {
       const write = async () => {
@@ -298,7 +301,7 @@ export class StoredLetters {
     } catch (error) {
       if (!isMeshError(error, "CONFLICT")) throw error;
       if (writes > 1) return; // an earlier write is stored, and a host may have ended or retried the task since
-      const queued = await store.queued(id);
+      const queued = await js.last(store.tasks, subject);
       if (queued === undefined || !Buffer.from(queued.data).equals(bytes)) throw queuedAlready(id);
     }
   }

@@ -10,6 +10,7 @@ import { drainLimits } from "../../base/drain-limits.ts";
 import type { Mesh } from "../../mesh.ts";
 import type { NamedEventContext } from "../../messaging/topics/stored-event.ts";
 import { sessionOf } from "../../session-of.ts";
+import { PINNED } from "../../transport/tasks/task-lane.ts";
 import { EffectSweep } from "../tasks/values/effect-sweep.ts";
 
 const meshes = useMeshes();
@@ -187,6 +188,24 @@ describe("a dead letter", () => {
     await task.result();
     expect([seen, paid, other.received]).toEqual([upTo(3).map(() => "7 seven"), 1, 1]);
     await letters(mesh, 0);
+  });
+
+  test("is retried while a host that takes its event over pins the records again", async () => {
+    const [mesh, nats] = [await meshes.join(), await meshes.nats()];
+    const handler = vi.fn<() => void>().mockImplementationOnce(() => {
+      throw new Error("not yet");
+    });
+    await mesh.subscribe(Numbers, handler, { name: "a", maxDeliveries: 1 });
+    await mesh.publish(Numbers, 7);
+    const { id, agent: owner, capability } = (await letters(mesh, 1))[0]!;
+    const { subjects } = sessionOf(mesh).tasks.services(undefined).runtime;
+    // The retry copies the letter aside after it has looked at the queue.
+    nats.subscribe(`${subjects.dead(owner, capability, id)}.*`, {
+      callback: () => nats.publish(subjects.task(owner, capability, PINNED, "p0", id)),
+    });
+    await nats.flush();
+    await (await mesh.tasks.deadLetters.retry(id)).result();
+    expect(handler).toHaveBeenCalledTimes(2);
   });
 
   test("is made at once of what does not parse, also in another program's stream, and can be corrected", async () => {
