@@ -1,4 +1,4 @@
-import { randomBytes } from "node:crypto";
+import { hash, randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { cp, mkdtemp, readFile, readdir, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -13,7 +13,7 @@ import { plexus } from "../../../../../test/support/cli.ts";
 import { gate, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { eraseMesh } from "../streams/erase-mesh.ts";
 import { backUpMesh } from "./back-up.ts";
-import { NewFolder, readManifest } from "./folder.ts";
+import { NewFolder, readManifest, type Manifest } from "./folder.ts";
 import type { BackupProgress } from "./progress.ts";
 import { restoreMesh, verifyBackup } from "./restore.ts";
 import { readTail } from "./tail.ts";
@@ -345,7 +345,11 @@ test("a listener that works during the backup continues after the restore, and r
   await mesh.close();
   await erase();
   await restore();
-  await (await manager()).streams.purge(`${t.name}-results`); // as if the backup were older than the results are kept
+  // Delete the snapshot's results, as if the backup were older than results are kept.
+  const { config, state: saved } = (await readManifest(folder())).streams.find((one) =>
+    one.config.name.endsWith("-results"),
+  )!;
+  await (await manager()).streams.purge(config.name, { seq: saved.last_seq + 1 });
   const restored = await t.join();
   await restored.publish(Numbers, 100);
   await restored.host(Counter, { count: (n) => after.push(n) }, { taskConcurrency: 1 });
@@ -353,6 +357,40 @@ test("a listener that works during the backup continues after the restore, and r
   expect(Math.min(...after)).toBeGreaterThanOrEqual(5);
   expect(after).toEqual(expect.arrayContaining(upTo(101).slice(reached)));
   expect(new Set(after).size).toBe(after.length);
+});
+
+test("a task that has ended without its acknowledgment keeps its result in a backup that is older than results are kept", async () => {
+  const [nats, { streams: broker }] = [await t.nats(), await manager()];
+  const results = `${t.name}-results`;
+  const mesh = await t.join();
+  const host = await mesh.host(Desk, { work: (text) => text });
+  const submit = (key: string) => mesh.submit(Desk, "work", key, { key });
+  const [ended, acknowledged] = [await submit("ended"), await submit("acknowledged")];
+  await Promise.all([ended.result(), acknowledged.result()]);
+  await host.drain();
+  // Queue the first task again, and store its result after it.
+  const subject = `${t.name}.done.${ended.id}`;
+  const { data } = (await broker.getMessage(results, { last_by_subj: subject }))!;
+  await broker.purge(results, { filter: subject });
+  await submit("ended");
+  await nats.request(subject, data);
+  await mesh.close();
+  await backUp();
+  await erase();
+  const file = join(folder(), "backup.json");
+  const whole = JSON.parse(await readFile(file, "utf8")) as { backup: Manifest; sha256: string };
+  const { config } = whole.backup.streams.find((one) => one.config.name === results)!;
+  Object.assign(config, { max_age: 8e9, duplicate_window: 1e9 });
+  whole.sha256 = hash("sha256", JSON.stringify(whole.backup));
+  await writeFile(file, JSON.stringify(whole));
+  await sleep(8_000);
+
+  // The other streams of a real backup take long enough for the broker to delete what has expired.
+  const linger = () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_000);
+  await restore({ onProgress: during("restore", `${t.name}-tasks`, linger) });
+  const kept = async () => (await broker.info(results, { subjects_filter: ">" })).state.subjects;
+  await expect.poll(kept).toEqual({ [subject]: 1 });
+  expect((await broker.info(results)).config.max_age).toBe(8e9);
 });
 
 test("an event that fails for good during the backup keeps its dead letter", async () => {

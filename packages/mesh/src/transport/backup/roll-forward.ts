@@ -1,6 +1,7 @@
-import { MsgHdrsImpl, headers as newHeaders } from "@nats-io/transport-node";
-import { FIRST_STORED, isMeshError, isSealed } from "@plexus/core";
+import { MsgHdrsImpl, headers as newHeaders, type MsgHdrs } from "@nats-io/transport-node";
+import { FIRST_STORED, isMeshError, isSealed, mapConcurrently } from "@plexus/core";
 import { isEventTask } from "../../base/event-task-id.ts";
+import type { ApiMessage } from "../jetstream/stored-message.ts";
 import { RECHECK } from "../tasks/task-lane.ts";
 import { readTailFile, type Manifest, type Restored, type TailMessage } from "./folder.ts";
 import { kindOf, overwrites, type Kind } from "./order.ts";
@@ -57,8 +58,15 @@ export class RollForward {
       await rememberIds(this.#connection, one, instant?.at ?? began);
       await recordGap(this.#connection, one);
     }
+    const queueOf = (stream: Restored) => queues.find((one) => rootOf(one) === rootOf(stream));
+    for (const results of streams.filter((one) => kind(one) === "results")) {
+      const { name, max_age } = results.config;
+      const queue = queueOf(results);
+      if (queue) await this.#renewResults(queue, results);
+      await this.#connection.streams.update(name, { max_age });
+    }
     for (const effects of streams.filter((one) => kind(one) === "effects")) {
-      const queue = queues.find((one) => rootOf(one) === rootOf(effects));
+      const queue = queueOf(effects);
       if (queue) await this.#markBegun(queue, effects);
     }
   }
@@ -137,6 +145,23 @@ export class RollForward {
   }
 
   /**
+   * Stores the result of each task that is still queued again. A host acknowledges a task some time after its result, and would
+   * execute it again if that result expired with the rest of an old backup's.
+   */
+  async #renewResults(queue: Restored, results: Restored): Promise<void> {
+    const root = rootOf(queue);
+    const last = ({ config }: Restored, subject: string) =>
+      this.#connection.message(config.name, { last_by_subj: subject });
+    await mapConcurrently([...this.#queues.get(root)!], AT_ONCE, async ([id, subject]) => {
+      const result = await last(results, `${root}.done.${id}`);
+      const task = result && (await last(queue, subject));
+      // An older result is that of an earlier task with the same key.
+      if (!result || !task || Date.parse(result.time) < Date.parse(task.time)) return;
+      await this.#replace(results, result, headersOf(result));
+    });
+  }
+
+  /**
    * Marks queued tasks that have recorded effects as possible repeats. A snapshot may not know that a task was delivered, and a host reads
    * recorded effects only for a possible repeat. A sealed task always counts as one.
    */
@@ -152,16 +177,18 @@ export class RollForward {
       if (!queued.has(id)) continue;
       const found = await this.#connection.message(name, { last_by_subj: queued.get(id) });
       if (!found?.data || isSealed(Buffer.from(found.data, "base64"))) continue;
-      const headers = found.hdrs
-        ? MsgHdrsImpl.decode(Buffer.from(found.hdrs, "base64"))
-        : newHeaders();
+      const headers = headersOf(found);
       if (headers.has(RECHECK) || headers.has("Nats-Schedule")) continue;
       headers.set(RECHECK, "1");
-      await this.#purge(name, found.subject);
-      const { subject, data, time } = found;
-      const marked = { subject, headers: [...headers], data, storedAt: Date.parse(time) };
-      await this.#publish(headers.has(FIRST_STORED) ? marked : this.#signTimestamp(marked));
+      await this.#replace(queue, found, headers);
     }
+  }
+
+  async #replace({ config }: Restored, found: ApiMessage, headers: MsgHdrs): Promise<void> {
+    const { subject, data = "", time } = found;
+    await this.#purge(config.name, subject);
+    const again = { subject, headers: [...headers], data, storedAt: Date.parse(time) };
+    await this.#publish(headers.has(FIRST_STORED) ? again : this.#signTimestamp(again));
   }
 
   async #publish(message: Omit<TailMessage, "sequence">): Promise<number> {
@@ -184,6 +211,10 @@ export class RollForward {
 /** The subject prefix of a task or entity stream: the mesh's name, plus the agent's name if it is isolated. */
 function rootOf({ config }: Restored): string {
   return config.subjects[0]!.split(".").slice(0, -2).join(".");
+}
+
+function headersOf({ hdrs }: ApiMessage): MsgHdrs {
+  return hdrs ? MsgHdrsImpl.decode(Buffer.from(hdrs, "base64")) : newHeaders();
 }
 
 function lastToken(subject: string): string {

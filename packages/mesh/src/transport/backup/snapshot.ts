@@ -105,6 +105,8 @@ async function begin(
   if (kind === "effects" || (kind === "dead" && hasFormerAge(config))) kept.max_age = 0;
   // The same holds for the unhandled events of a topic.
   if (kind === "topics") Object.assign(kept, migrationOf({ ...config, ...kept }));
+  // Results get their age back once the restore has renewed those of queued tasks.
+  if (kind === "results") kept.max_age = 0;
   // Record the restore in the metadata of streams in which readers keep positions.
   if (kind === "topics" || kind === "journal") {
     const lastAt = Date.parse(state.last_ts) || 0;
