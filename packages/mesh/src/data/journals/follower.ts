@@ -18,7 +18,8 @@ import type { Delivery } from "../../transport/pulling/delivery.ts";
 import { StreamCursor, type CursorSource } from "../../runtime/stream-cursor.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { unlessForgotten } from "../../runtime/personal-keys.ts";
-import type { HeldWait } from "../../runtime/runtime.ts";
+import type { CountReturn } from "../../runtime/message-chains.ts";
+import { newId, type HeldWait, type Runtime } from "../../runtime/runtime.ts";
 import { FollowerLetter } from "./follower-letter.ts";
 import {
   heldExecutor,
@@ -119,6 +120,7 @@ export class Follower implements JournalSubscription {
       stopping: this.#stopping.signal,
       letter: name ? new FollowerLetter(runtime, journal, name, "follower", retry) : undefined,
       count: deaths,
+      countReturn: name ? undefined : ownReturnCount(runtime),
     };
     this.#executor = heldExecutor(this.#follower, false);
     this.#inheritsBudget = inheritBudget;
@@ -263,4 +265,13 @@ export class Follower implements JournalSubscription {
     this.#life.fail(error);
     void this.#cursor.end();
   }
+}
+
+/**
+ * A journal's followers without a name all have the same name in a loop. With a shared count, one
+ * that only reads a loop's events would count each return again.
+ */
+function ownReturnCount({ chains }: Runtime): CountReturn {
+  const [count, follower] = [chains.tally.returns(undefined), newId()];
+  return (key, limit) => count(`${key} ${follower}`, limit);
 }

@@ -17,6 +17,7 @@ import {
   type WorkOutcome,
 } from "@plexus/core";
 import { HandlerContext } from "../handler-context.ts";
+import type { CountReturn } from "../message-chains.ts";
 import type { Runtime } from "../runtime.ts";
 import type { EffectAttempt, RecordedWork, WorkRecords } from "../work-records.ts";
 import { Executor } from "./executor.ts";
@@ -28,6 +29,8 @@ export interface HeldHost extends Pick<RecordedWork, "kind" | "owner" | "source"
   readonly handler: (input: never, context: HandlerContext) => unknown;
   readonly retry: ResolvedRetry;
   readonly timeoutMs?: number | undefined;
+  /** Counts the returns of loops, for a host that stores no records. */
+  readonly countReturn?: CountReturn | undefined;
   /** Fires when the host begins to drain. No attempt starts afterwards. */
   readonly stopping: AbortSignal;
 }
@@ -146,9 +149,8 @@ export abstract class HeldItem implements WorkItem<Next> {
   }
 
   get loop(): WorkItem["loop"] {
-    const { owner: name, isStored, runtime } = this.host;
-    const inMemory = () => runtime.chains.tally.returns(undefined);
-    return { name, countReturn: isStored ? this.records.countReturn : inMemory() };
+    const { owner: name, countReturn = this.records.countReturn } = this.host;
+    return { name, countReturn };
   }
 
   facts(): ItemFacts {
