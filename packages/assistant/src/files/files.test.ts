@@ -9,13 +9,15 @@ import {
   type ConversationEntry,
   type PromptMessage,
 } from "@plexus/core";
+import { encodeParts } from "@plexus/workflow";
 import { describe, expect, it } from "vitest";
 import { readState, type ConversationState } from "../log/state.ts";
+import { admissionEffect } from "../log/transcript.ts";
 import { applyWithReferences } from "./fold.ts";
 import { filesIn } from "./holders.ts";
 import { assertBytesFit, sizeOfMessage } from "./limits.ts";
 import { withReferences } from "./references.ts";
-import { decodeState, encodeState } from "./snapshot.ts";
+import { decodeState, encodeState, withoutUnchecked } from "./snapshot.ts";
 import { TurnFiles } from "./turn-files.ts";
 
 const MIB = 1024 * 1024;
@@ -98,6 +100,41 @@ describe("a snapshot", () => {
 
     expect(restored(state)).toEqual(state);
     expect(filesIn(restored(state))).toEqual([]);
+  });
+});
+
+describe("a snapshot of 0.10.0", () => {
+  const reference = filesIn(withReferences([said], 3))[0]!;
+  const standIn = (standsFor: object) => ({ mediaType: "text/plain", data: "", standsFor });
+  const decoded = (fields: object) =>
+    decodeState({ position: 9, parts: encodeParts([{ ...empty(), ...fields }], 100) });
+
+  it("gives the references in its stand-ins and in its tools' outputs", () => {
+    const output = { result: "Done.", note: "A file is attached.", storedFiles: [reference] };
+    const messages = [{ ...said, attachments: [standIn(reference)] }, answered(output)];
+
+    expect(decoded({ messages }).messages).toEqual([
+      { ...said, attachments: [reference] },
+      {
+        role: "tool",
+        results: [{ id: "1", name: "camera", output: "Done.", attachments: [reference] }],
+      },
+    ]);
+  });
+
+  it("withholds a file whose checks have seen only its stand-in", () => {
+    const effect = admissionEffect("1");
+    const attachments = [standIn({ ...reference, unchecked: effect })];
+    const messages = [{ ...said, attachments }];
+    const waiting = [{ ...message("1", ""), attachments, guarded: true }];
+    const left = (fields: object, ...checked: string[]) =>
+      filesIn(withoutUnchecked(decoded(fields), new Set(checked)));
+
+    expect(left({ waiting })).toEqual([reference]);
+    expect(left({ messages }, effect)).toEqual([reference]);
+    expect(left({ messages }).map((one) => atob(one.data as string))).toEqual([
+      expect.stringContaining("cannot be shown to you now: a.jpg"),
+    ]);
   });
 });
 

@@ -3,7 +3,6 @@ import {
   attachmentBytes,
   attachmentTokens,
   describeAttachment,
-  referenceOf,
   type Attachment,
   type FileReference,
 } from "@plexus/core";
@@ -15,7 +14,7 @@ const MIN_REFERENCED_BYTES = 8 * 1024;
 /** Called for each file that is replaced by a reference. */
 export type OnReference = (digest: string, file: Attachment) => void;
 
-/** A file reference as stored in a snapshot: a placeholder text file, with the reference in `standsFor`. See {@link standIn}. */
+/** A reference in a snapshot up to 0.10.0. A user cannot send one, because `checkAttachments` drops unknown fields. */
 type StandIn = Attachment & { readonly standsFor?: Attachment };
 
 /**
@@ -59,12 +58,4 @@ export function missingNote(file: Attachment): string {
 export function noteFile(file: Attachment): Attachment {
   const data = Buffer.from(missingNote(file)).toString("base64");
   return { mediaType: "text/plain", ...(file.name && { name: file.name }), data };
-}
-
-/**
- * Wraps a reference in a {@link noteFile}. A host that knows no references gives the note to its model, and copies the whole object
- * into its own snapshots. A user cannot send such an object, because `checkAttachments` drops unknown fields.
- */
-export function standIn(file: Attachment): StandIn {
-  return referenceOf(file) ? { ...noteFile(file), standsFor: file } : file;
 }

@@ -1,14 +1,14 @@
-import { referenceOf, type Attachment, type MessageEntry, type StoredSnapshot } from "@plexus/core";
+import type { Attachment, MessageEntry, StoredSnapshot } from "@plexus/core";
 import { decodeParts, encodeParts } from "@plexus/workflow";
 import { z } from "zod";
 import type { ConversationState } from "../log/state.ts";
 import { admissionEffect, recordOf } from "../log/transcript.ts";
 import { isResult, mapFiles, mapHolders, type Holder } from "./holders.ts";
-import { missingNote, noteFile, standIn, withReferences, type OnReference } from "./references.ts";
+import { noteFile, withReferences, type OnReference } from "./references.ts";
 
 /* docs/internals/conversation.md explains the stored form. */
 
-/** A file in a snapshot. `unchecked` is set if its message still awaited the `before` checks, and names that check's effect. */
+/** In snapshots up to 0.10.0, `unchecked` names the effect of the `before` checks that a file's message still awaited. */
 type Marked = Attachment & { readonly unchecked?: string };
 
 const count = z.number().nonnegative();
@@ -26,12 +26,7 @@ const wrappedOutput = z.object({
 
 /** Encodes a state as the parts of a snapshot. Throws `UNENCODABLE`. */
 export function encodeState(state: ConversationState, maxPartBytes: number): Uint8Array[] {
-  const portable = mapHolders(state, (holder) => {
-    if (isResult(holder)) return wrapped(holder);
-    const unchecked = pendingAdmission(state, holder);
-    const marked = (file: Attachment): Marked => ({ ...file, ...(unchecked && { unchecked }) });
-    return mapFiles(holder, (file) => (referenceOf(file) ? standIn(marked(file)) : file));
-  });
+  const portable = mapHolders(state, (holder) => (isResult(holder) ? wrapped(holder) : holder));
   return encodeParts([portable], maxPartBytes);
 }
 
@@ -45,8 +40,8 @@ export function decodeState(
 }
 
 /**
- * Replaces a file by a placeholder if a host of an earlier release ran the `before` checks without the file's real content, so that no
- * model gets the file unchecked.
+ * Replaces a {@link Marked} file by a placeholder if the log has a result of its checks without
+ * `sawFiles`. Those checks got only the file's stand-in, so no model may get the file.
  * @param checked the effect names of the checks since the snapshot that did get the real files
  */
 export function withoutUnchecked(
@@ -57,25 +52,23 @@ export function withoutUnchecked(
     mapFiles(holder, (marked: Marked) => {
       const { unchecked, ...file } = marked;
       if (unchecked === undefined) return marked;
-      return checked.has(unchecked) || pendingAdmission(state, holder) ? file : noteFile(file);
+      return checked.has(unchecked) || awaitsChecks(state, holder) ? file : noteFile(file);
     }),
   );
 }
 
-/** The effect name of the `before` checks that a message has yet to pass. Undefined if the message awaits no checks. */
-function pendingAdmission({ turn }: ConversationState, holder: Holder): string | undefined {
+/** True for a message that has yet to pass the `before` checks. */
+function awaitsChecks({ turn }: ConversationState, holder: Holder): boolean {
   const { type, id, guarded } = holder as Partial<MessageEntry>;
-  if (type !== "message" || !guarded) return undefined;
-  const effect = admissionEffect(id!);
-  return turn && recordOf(turn, effect) ? undefined : effect;
+  if (type !== "message" || !guarded) return false;
+  return !turn || !recordOf(turn, admissionEffect(id!));
 }
 
 function wrapped(result: Holder): Holder {
   const { output, attachments = [], ...rest } = result;
   // An output that imitates the wrapper is wrapped too, so a tool cannot forge a reference.
   if (attachments.length === 0 && !isWrapped(output)) return result;
-  const note = attachments.map(missingNote).join("\n");
-  return { ...rest, output: { result: output, note, storedFiles: attachments } };
+  return { ...rest, output: { result: output, storedFiles: attachments } };
 }
 
 function unwrapped(holder: Holder): Holder {

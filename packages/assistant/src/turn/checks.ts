@@ -147,7 +147,7 @@ async function judgeMessage(setting: TurnSetting, message: MessageEntry): Promis
   const judgement = await judge(setting, { stage: "before", subject }, `message.${id}`);
   const passes = judgement.block === undefined && judgement.ask === undefined;
   const value = passes ? judgement.text : null;
-  // Record that the checks saw the real files rather than placeholders. `readHostState` relies on this flag.
+  // Without this flag, `readHostState` withholds a file that the last snapshot marks as unchecked.
   const mark = attachments.length > 0 && { sawFiles: true };
   await setting.effects.record(admissionEffect(id), () => ({ ...ADMISSION.of(value), ...mark }));
   return judgement;
