@@ -168,7 +168,7 @@ function totalsOf({ taskResults = {}, requests }: InstanceReport): Totals {
     ended: sum(tasks, ({ ended }) => ended),
     workMs: sum(tasks, ({ ended, meanMs }) => ended * meanMs),
     callMs: sum(Object.values(requests), ({ ok, meanMs }) => ok * meanMs),
-    waits: tasks.flatMap(({ waits = [] }) => waits),
+    waits: tasks.flatMap(({ waits }) => waits),
   };
 }
 

@@ -55,7 +55,7 @@ export class GuardedVerbs {
     if (!guarded || (name !== "drain" && name !== "state")) return false;
     if (name === "drain") recordDrain(this.#runtime, this.#info, order, "refused");
     const permit = subjectOf(this.#runtime, name, agent, "*");
-    const text = `Instance ${instance} takes ${name} only on ${permit}. Ask with a current version of Plexus, as a user that may publish there.`;
+    const text = `Instance ${instance} takes ${name} only on ${permit}. Ask as a user that may publish there.`;
     const value = new MeshError("UNAUTHORIZED", text, { details: { agent, permit } }).toJSON();
     sendAnswer(this.#runtime, instance, 0, { id, name, reply, kind: KINDS.error, value });
     return true;

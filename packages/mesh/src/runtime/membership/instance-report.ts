@@ -30,8 +30,8 @@ interface TaskCounts {
   readonly ended: number;
   readonly ok: number;
   readonly meanMs: number;
-  /** A histogram of how long tasks waited for a slot. Older versions do not report it. */
-  readonly waits?: readonly (readonly [upToMs: number, count: number])[];
+  /** A histogram of how long tasks waited for a slot. */
+  readonly waits: readonly (readonly [upToMs: number, count: number])[];
 }
 
 /** Task statistics by capability. Canceled tasks and invalid inputs are not counted, because they say nothing about the host. */
