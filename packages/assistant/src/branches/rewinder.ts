@@ -136,7 +136,7 @@ function abandonJobs(log: OwnedLog, kept: ReadonlySet<JobRecord>): void {
     .filter(isLeaving)
     .map(({ job }) => job.id);
   stopJobs(log, EDITED, isLeaving);
-  // A host of version 0.4 ignores `abandoned`. With `read`, it does not report these jobs either.
+  // `read` reduces each record's `work` to what the cleanup needs.
   if (abandoned.length > 0) log.add(jobsNote({ abandoned, read: abandoned }));
 }
 

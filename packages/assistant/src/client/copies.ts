@@ -58,7 +58,7 @@ export async function exportFrom(source: Source, options: ExportOptions): Promis
   return exported([...events, ...(await resultsOffBranch(source, events))], options.format ?? "ui");
 }
 
-/** An edit on a host of version 0.4 abandons the entry with a job's result even if the job stays. The state still has its position. */
+/** An edit that 0.4.0 has stored abandons the entry with a job's result even if the job stays. The state still has its position. */
 async function resultsOffBranch(source: Source, branch: readonly ConversationEntry[]) {
   const jobs = branch.filter((one) => one.type === "job");
   if (jobs.length === 0) return [];

@@ -57,7 +57,7 @@ export function countFiles(state: ConversationState, files: readonly Attachment[
   state.fileBytes = { total: storedFileBytes(state) + sizeOf(files), since: state.deletedAt ?? 0 };
 }
 
-/** The size of the files stored since the last deletion. An older total is ignored, since earlier releases keep the field on deletion. */
+/** The size of the files stored since the last deletion. A stored snapshot may have a total from before it. */
 function storedFileBytes({ fileBytes, deletedAt = 0 }: ConversationState): number {
   return fileBytes?.since === deletedAt ? fileBytes.total : 0;
 }

@@ -76,7 +76,7 @@ export class ChildView {
     } else if (event.type === "job") {
       const { job } = event;
       this.needsNoSlot = true;
-      // A due reminder counts as its turn, because a host of version 0.4 may have left it open after that turn.
+      // A due reminder counts as its turn, because a log of 0.4.0 may show it as open after that turn.
       if (hasEnded(job) || (job.dueAt && job.startedAt)) this.#openJobs.delete(job.id);
       else this.#openJobs.add(job.id);
       if (job.cost && !job.parent) this.#jobCosts.set(job.id, job.cost);

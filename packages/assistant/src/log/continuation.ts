@@ -9,7 +9,7 @@ import { holdsCall } from "./transcript.ts";
 
 /** The last turn's assistant message, with its open questions. An answer to one of them continues that message instead of a new one. */
 export interface Continuable {
-  /** The id of the last turn. It reveals a stale record, because a host of an earlier release does not update the record. */
+  /** The id of the last turn. The record is stale if `lastTurn` differs, as after an edit or in an old snapshot. */
   readonly turn: string;
   /** The id of the turn that began the assistant's message, which later turns have continued. */
   readonly message: string;

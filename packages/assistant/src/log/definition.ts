@@ -104,7 +104,7 @@ export interface DefinitionNote extends TurnDefinition {
 
 /** The fields of a conversation's state that this file uses. */
 export interface KnowsDefinitions {
-  /** The digests of the bodies, tool lists and skills in the log since the deletion at `since`. Hosts of earlier releases keep them when they delete. */
+  /** The digests of the bodies, tool lists and skills in the log since the deletion at `since`. An old snapshot may keep them past a later one. */
   definitions?: { readonly since: number; readonly digests: readonly string[] };
   readonly deletedAt?: number;
 }

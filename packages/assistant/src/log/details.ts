@@ -16,9 +16,7 @@ export interface RatedTurn {
 
 /** The part of a conversation's state that lists show and that no model reads. */
 export interface Details {
-  /**
-   * The position of the deletion after which these details were collected, or 0. Hosts of earlier releases do not clear them on deletion.
-   */
+  /** The position of the deletion after which these details were collected, or 0. An old snapshot may keep them past a later one. */
   readonly since: number;
   readonly outcomes: Partial<Record<TurnEnding, number>>;
   /** The code of the error with which the last turn has ended, if it has failed. */

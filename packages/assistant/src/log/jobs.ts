@@ -88,7 +88,7 @@ export interface JobsNote {
   readonly abandoned?: readonly string[];
   /** A job that a fork leaves with its source. */
   readonly inSource?: { readonly job: Job; readonly work: JobWork };
-  /** Version 0.4 writes this in place of `abandoned`: the position of the edit's cut. Jobs that were started after it are abandoned. */
+  /** Notes of 0.4.0 have this in place of `abandoned`: the position of the edit's cut. Jobs that were started after it are abandoned. */
   readonly rewound?: number;
   /** The number of jobs that the original conversation had started, so that a fork continues the numbering. */
   readonly count?: number;
@@ -111,7 +111,7 @@ const IN_SOURCE =
 
 export const hasEnded = ({ endedAt }: Job): boolean => endedAt !== undefined;
 
-/** A job as readers see it. A due reminder is stored as completed, because hosts of version 0.4 deliver only ended jobs. */
+/** A job as readers see it. A due reminder is stored as completed, and shown as running until it is delivered. */
 export function shownJob({ job, undelivered }: Pick<JobRecord, "job" | "undelivered">): Job {
   const { endedAt, ...open } = job;
   return undelivered ? { ...open, status: "running", startedAt: endedAt! } : job;

@@ -1,8 +1,8 @@
 import type { ConversationEntry } from "@plexus/core";
 
 /*
- * A note is a log entry that only hosts read. All kinds share the stored type `note`, because earlier releases send unknown types to
- * customers. Each kind is declared once, beside the type of its value.
+ * A note is a log entry that only hosts read. All kinds share the stored type `note`.
+ * Each kind is declared once, beside the type of its value.
  */
 
 /** Tells the kinds of bookkeeping notes apart. A note without a mark is the recorded result of a step. */

@@ -58,9 +58,9 @@ export interface ConversationState extends Pick<KnowsDefinitions, "definitions">
   /** The conversation's metadata, feedback and other list details. May predate a deletion, so read it with `detailsOf`. */
   details?: Details;
   lastTurn?: string;
-  /** The position of the newest message or regeneration. Earlier releases do not update it. */
+  /** The position of the newest message or regeneration. An old snapshot may lack it or have an earlier one. */
   promptedAt?: number;
-  /** The last turn's context, for a regeneration without one. `turn` reveals a stale value, since earlier releases do not update it. */
+  /** The last turn's context, for a regeneration without one. In an old snapshot, `turn` may show that it is an earlier turn's. */
   lastContext?: MessageContext & { readonly turn: string };
   /** Set if an answer to one of the last turn's questions would continue that turn's message. */
   continuable?: Continuable;
@@ -367,7 +367,7 @@ function end(state: ConversationState, { summary, error }: TurnEndEntry): void {
   };
 }
 
-/** Earlier releases drop a refused turn from the history. Their summaries count messages, so their turns must fold as they did then. */
+/** A refused turn that is stored without `REFUSED_EFFECT` stays out of the history, because the stored summaries count messages without it. */
 function wasDroppedWhenRefused(turn: RunningTurn): boolean {
   return turn.steps.every(({ type }) => type === "note") && !recordOf(turn, REFUSED_EFFECT);
 }

@@ -39,7 +39,7 @@ export function counted(gaps: readonly Gap[]): LeftOut[] {
 
 /*
  * A key names an item of a history, and stays the same from turn to turn. Keys are stored, so they hold no content. A message's key
- * has a check value beside its number, because a host of an earlier release resets `offset` when it writes a summary.
+ * has a check value beside its number, because an old snapshot's summary may lack the count from which `offset` comes.
  */
 
 export const SUMMARY_KEY = "summary";

@@ -98,7 +98,7 @@ export async function runLoop(
   );
 }
 
-/** The phases of a turn's steps. Each one records its entries under the names that earlier releases use. */
+/** The phases of a turn's steps. Each one records its entries under names that must not change, because stored turns have them. */
 function stepsOf(setting: TurnSetting, history: readonly PromptMessage[]): LoopSteps<ReplyEntry> {
   const { turn, effects } = setting;
   const replies = turn.steps.filter((one) => one.type === "reply");

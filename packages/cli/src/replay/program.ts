@@ -39,7 +39,7 @@ export class Program implements AsyncDisposable {
    */
   async load({ withCommand = false } = {}): Promise<unknown> {
     const { module, command, host, env } = this.#entry;
-    // The invalid address keeps child processes and earlier releases from finding the broker.
+    // The invalid address keeps child processes and other copies of Plexus from finding the broker.
     Object.assign(process.env, env, { PLEXUS_SERVERS: "replay://" });
     if (module === undefined) {
       const service = await openService(this.#entry, this.#meshFile, this.#signal);

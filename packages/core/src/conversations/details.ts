@@ -22,7 +22,7 @@ export interface FeedbackEntry {
   readonly command: string;
 }
 
-/** A log entry with conversation metadata, for hosts only. It reuses the type `note`, as earlier releases send unknown types to users. */
+/** A log entry with conversation metadata, for hosts only. */
 export interface DetailsNote {
   readonly type: "note";
   readonly value: null;

@@ -12,8 +12,8 @@ export function isInterruption(error: MeshError): boolean {
 }
 
 /**
- * Returns the error with which a task or node fails when its code has thrown this. Readers of all
- * releases take `CANCELED`, `INPUT_REQUIRED` and `DOUBTFUL_EFFECT` for the state of the work itself,
+ * Returns the error with which a task or node fails when its code has thrown this. Readers
+ * take `CANCELED`, `INPUT_REQUIRED` and `DOUBTFUL_EFFECT` for the state of the work itself,
  * so these become the cause of an `AGENT_FAILED` if they are about an operation.
  */
 export function asOwnFailure<Thrown>(thrown: Thrown): Thrown | MeshError {

@@ -15,7 +15,7 @@ interface Route {
   readonly topic: string;
   /** True if the content type says that the JSON is a CloudEvent. */
   readonly isDeclared: boolean;
-  /** Programs of 0.5.0 expect a declared CloudEvent whole from NATS, but its data from a POST. */
+  /** An event from NATS is stored as it came and unwrapped by each reader, so it stays whole for a schema that reads it so. */
   readonly isOnNats: boolean;
   /** The fields that the subject supplies. */
   readonly parameters: readonly string[];

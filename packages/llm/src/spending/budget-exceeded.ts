@@ -33,7 +33,7 @@ export function refuse(budget: string, record: BudgetRecord, free: Amount, need:
 
 /**
  * Says whose calls in flight keep this process from reserving the `missing` amount: only its own, or also other processes' calls. Undefined
- * if waiting cannot help. Processes of an earlier release are ignored, because their shares are never returned if they die.
+ * if waiting cannot help. A stored share that names no process is ignored, because it is never returned.
  */
 export function heldBy(
   record: BudgetRecord,

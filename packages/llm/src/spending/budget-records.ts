@@ -17,7 +17,7 @@ export function newHolder(member: string, onlySpends = false): string {
   return `${member}@${++holders}${onlySpends ? SPENDER : ""}`;
 }
 
-/** The process that holds a budget share. Undefined for an earlier release, which may spend its whole share unannounced. */
+/** The process that holds a budget share. Undefined for a share that an earlier release has stored, which may be spent in full. */
 export function memberOf(holder: string): string | undefined {
   return /^(.+)@\d+s?$/.exec(holder)?.[1];
 }

@@ -44,7 +44,7 @@ export interface BudgetPeriod extends Calendar {
 /** One process's spending from its grant. Only that process writes the record, until the record is sealed. */
 export interface HolderRecord {
   readonly spent: Amount;
-  /** The process sends no call that could take its spending past this amount. Absent in earlier releases and before the first call. */
+  /** The process sends no call that could take its spending past this amount. Absent in old records and before the first call. */
   readonly ceiling?: Amount;
   /** True if the process's share of the budget was revoked, which makes this record final. */
   readonly sealed: boolean;
@@ -88,7 +88,7 @@ export function declare(record: BudgetRecord, period: BudgetPeriod): BudgetRecor
 
 /**
  * Gives a budget on the total the limit that the code states, unless somebody has set another.
- * An earlier release leaves no sign of that, except that the limit is not the stated one. If no
+ * An old record has no sign of that, except that the limit is not the stated one. If no
  * stated one is stored either, the lower limit holds, as it does for a role that only spends.
  */
 export function follow(

@@ -1,6 +1,6 @@
 import { traceIdOf } from "@plexus/core";
 
-// See https://www.w3.org/TR/trace-context/. Earlier releases send the flags 01 on every message, so inside a mesh 01 means undecided.
+// See https://www.w3.org/TR/trace-context/. Inside a mesh, the flags 01 mean undecided, also in stored messages.
 
 /** Trace flags: the trace is recorded. */
 const SAMPLED = "03";

@@ -115,7 +115,7 @@ export type RunEvent = (
     }
   /**
    * A node has started a child task or run that is canceled with this run or, if `tied` is absent, that child has ended. `task` is any task
-   * of the current step, because earlier releases skip an unknown event only if it names such a task.
+   * of the current step, because the engine takes the event as stale without one.
    */
   | {
       readonly type: "child";
@@ -123,7 +123,7 @@ export type RunEvent = (
       readonly key: string;
       readonly tied?: TiedChild;
     }
-  /** A failure or cancellation has stopped a node, or that node has ended. `task` is any task of the step, for earlier releases. */
+  /** A failure or cancellation has stopped a node, or that node has ended. `task` is any task of the step, as for `child`. */
   | { readonly type: "stopped"; readonly task: string; readonly stopped: StoppedTask }
   /** A subgraph starts. `writes` is its input, and `goto` lists the targets of its START. */
   | {

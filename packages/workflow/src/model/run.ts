@@ -266,7 +266,7 @@ export interface RunState {
   handoff?: Handoff;
   /** The run's breakpoints. Only the state of the outermost graph has them. */
   breakpoints?: Breakpoints;
-  /** The fingerprint of the run's input. Check `run`: older releases do not clear this field when the next run starts. */
+  /** The fingerprint of the run's input. Check `run`: the field stays if the next run has no fingerprint. */
   input?: { readonly run: string; readonly print: string };
   /** The traceparent under which the steps of the named run are traced. */
   trace?: { readonly run: string; readonly parent: string };

@@ -160,7 +160,7 @@ export class Driver {
       task.state = { is: "waiting", wait: { ...wait, until: deadlines.get(key)! } };
       this.#timers.set(id, deadlines.get(key)!);
     }
-    this.#recorder.rewrite([]); // earlier releases read a whole state, but no event that changes an open wait
+    this.#recorder.rewrite([]); // stores the whole state, since no event changes an open wait
     await this.#log?.stored();
     return waits.length;
   }

@@ -59,7 +59,7 @@ export class RunChildren {
     if (state.run === run && state.children?.[key] !== undefined) this.#record({ key });
   }
 
-  /** Lowers the run's count of takeovers by one. It unties a child that does not exist, which every release replays in the same way. */
+  /** Lowers the run's count of takeovers by one. No event says that, so it unties a child that does not exist. */
   discountTakeover(): void {
     this.#record({ key: "" }, 1);
   }
@@ -83,7 +83,7 @@ export class RunChildren {
     const { tasks, takeovers } = this.#recorder.run;
     const task = tasks[0]?.id;
     if (!this.#recorder.active || task === undefined) return;
-    // Any event resets the count of takeovers without progress, also in earlier releases. A new child is no progress, so restore the count.
+    // Any event resets the count of takeovers without progress. A new child is no progress, so restore the count.
     const recount = Array.from(
       { length: takeovers - discount },
       () => ({ type: "takeover" }) as const,

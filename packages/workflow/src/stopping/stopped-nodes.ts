@@ -39,7 +39,7 @@ const RETURN_MS = 10_000;
  * Compensates the nodes that a failure or a cancellation stops. The engine ignores what such a node does afterwards, so this class
  * records how the node ends, and adds it to the compensations when the whole run ends.
  *
- * That last change is recorded as a whole state, because earlier releases read those and would reject any other change to the fold.
+ * That last change is recorded as a whole state, because no event expresses it.
  */
 export class StoppedNodes {
   readonly #recorder: StateRecorder;

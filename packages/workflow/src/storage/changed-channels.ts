@@ -30,7 +30,7 @@ export function restored(
   const aside: SetAside[] = [];
   for (const one of run.aside ?? []) {
     const { channel, value, updates } = one;
-    if (channels.some(({ key }) => key === channel.key)) continue; // an older release, unaware of `aside`, has since used the channel
+    if (channels.some(({ key }) => key === channel.key)) continue; // an old state may have the channel both in use and set aside
     if (plan.channels.has(channel.key)) {
       channels.push(channel);
       values[channel.key] = unmerged({ value, updates });

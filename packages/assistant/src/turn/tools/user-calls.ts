@@ -61,7 +61,7 @@ export async function admitOutput(
   setting: TurnSetting,
   { id, output, error }: AnswerInput,
 ): Promise<Admitted> {
-  // The answer has neither value nor error if a host of an earlier release accepted a plain approval for the question.
+  // An old log may have a plain approval as the answer, with neither value nor error.
   if (output === undefined && error === undefined)
     return { error: "The user has given no answer." };
   const given = error ?? (typeof output === "string" ? output : JSON.stringify(output));

@@ -19,7 +19,7 @@ export interface Cascade {
   readonly way: readonly string[];
   /**
    * @internal The event that the latest listener handles, or the last of its group, in the form of
-   * `id`. Absent if that is the first event, or if an older process has dropped the field.
+   * `id`. Absent if that is the first event, or in a message that was stored without the field.
    */
   readonly latest?: string | undefined;
   /**

@@ -209,7 +209,7 @@ function record(entry: Entry | undefined): CompactionRecord {
 
 /**
  * The fields that encryption changes in a projection's record. An encrypted record has a text as its
- * `version`, so that an earlier release takes it for another version, and never for its own state.
+ * `version`, which tells it from a record in the clear.
  */
 interface Fields {
   readonly state: unknown;

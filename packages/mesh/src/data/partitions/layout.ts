@@ -3,8 +3,8 @@ import { sharedHistory } from "../../transport/stores/entity-store.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 
 /**
- * The layout that an entity's first host records for all later hosts. Isolation is encoded in the partition count, because older versions
- * compare only that field. They then refuse to host the entity, instead of starting with an empty journal.
+ * The layout that an entity's first host records for all later hosts. Isolation is stored in the partition count, as in
+ * `"16 isolated"`. A host that differs refuses the entity, instead of starting with an empty journal.
  */
 export function layoutOf({ isolated }: Runtime, contract: Entity): Uint8Array {
   const { name, partitions, forgettable } = contract;

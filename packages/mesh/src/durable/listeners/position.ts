@@ -63,7 +63,7 @@ export interface OpenTask {
   readonly id: string;
   /** When the event was stored. */
   readonly storedAt: number;
-  /** Set once the key waits for the task's dead letter: the id that a retry with an edited input has if release 0.4.0 makes it. */
+  /** Set once the key waits for the task's dead letter: the id of a retry with an edited input, if 0.4.0 has stored one. */
   readonly successor?: string;
   /** The task's events, unless that is just the first entry of its key. That entry stands for the task in any case. */
   readonly span?: Span;

@@ -20,7 +20,7 @@ const MOVES_AT_ONCE = 32;
 
 /*
  * A listener that replaces a renamed one takes over its position once it has no hosts, and from then on stores each change in both logs.
- * So after a rollback the former listener continues where its successor has stopped, even if its release knows nothing of this.
+ * So after a rollback the former listener continues where its successor has stopped, though its contract knows nothing of this.
  */
 
 /** The live hosts of the listener that a subscription replaces. They keep the events for as long as they run. */

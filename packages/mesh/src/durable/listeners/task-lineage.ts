@@ -129,7 +129,7 @@ export function budgetKindOf(on: Listened, event: PlacedEvent): string {
 
 /**
  * True if this listener or an earlier one sets a `budget`, whose account is named after its task.
- * Otherwise a group has only its oldest event's budget, as programs of 0.6.0 expect.
+ * Otherwise a group has only its oldest event's budget.
  */
 function hasListenerBudget({ budget }: Listened, event: PlacedEvent): boolean {
   const { accounts = [] } = lineageOf(event).limits ?? {};

@@ -125,7 +125,7 @@ export class Asking {
         this.#session.log.warn({ question: note.id, earlier: replaces.id }, ASKED_AGAIN);
       return note;
     };
-    // The first tenant to use a key gets the plain id, which earlier releases know. Each further tenant gets its own id.
+    // The first tenant to use a key gets the plain id, which stored questions have. Each further tenant gets its own id.
     const [plain, own] = [digest(key), digest(key, tenant)];
     const isApart = options.key !== undefined && (await this.#needsOwnId(plain, own, tenant));
     let note = await put(isApart ? own : plain);

@@ -75,7 +75,7 @@ export function droppedPrint(value: unknown): string | undefined {
   return typeof value === "string" ? DROPPED.exec(value)?.[1] : undefined;
 }
 
-/** The fingerprint is part of the text, so that forgetting erases it in every release. */
+/** The fingerprint is part of the text, so that forgetting erases it too. */
 function withoutBody(note: Note): Note {
   const asked = note.asked!;
   if (droppedPrint(asked.value) !== undefined) return note;

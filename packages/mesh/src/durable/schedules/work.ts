@@ -33,7 +33,7 @@ export class ScheduledWork implements Firings {
     const input = inputAt(await withInput(this.#session, schedule), due);
     const tenant = schedule.tenant ?? (manual ? owningTenant(manual) : DEFAULT_TENANT);
     if ("graph" in target) return forTenant(tenant, () => this.#run(schedule, key, input));
-    // A leader of 0.9.0 fires without the tenant, and may have died before it noted this firing.
+    // A store of 0.9.0 may have this firing's task without the tenant, and no note of the firing.
     const plainId = keyedId(target.agent, target.capability, `schedule:${key}`);
     const { store } = this.#session.tasks.services(target.agent);
     if (

@@ -1,6 +1,6 @@
-// A key belongs to its tenant. The first tenant to use a key gets the key's plain id, which earlier
-// releases derive too, and each further one gets its own id. A result names no tenant, so the
-// owner is a third part of the `Plexus-Input` header, which hosts of every release copy to it.
+// A key belongs to its tenant. The first tenant to use a key gets the key's plain id, which stored
+// tasks have, and each further one gets its own id. A result names no tenant, so the
+// owner is a third part of the `Plexus-Input` header, which the host copies to it.
 import { hash } from "node:crypto";
 import {
   DEFAULT_TENANT,

@@ -128,8 +128,8 @@ export function handlesOf(task: Pick<StoredMessage, "header">): { handles?: Hand
 export type TaskNotification = "started" | "reassigned" | "progress" | "retried";
 
 /**
- * The name of the event that says why the broker refuses to record a task's outcome. It is not a `TaskNotification`, because older releases would
- * pass that on to the task's event listeners.
+ * The name of the event that says why the broker refuses to record a task's outcome. It is not a `TaskNotification`, because those
+ * are passed on to the task's event listeners.
  */
 export const UNRECORDED = "unrecorded";
 

@@ -7,14 +7,14 @@ const NAK = Buffer.from("-NAK");
 export const NAK_LATER = Buffer.from('-NAK {"delay":1000000000}'); // redeliver after 1 s, since an immediate retry would fail again
 
 const NOTHING = new Uint8Array(0);
-/** The name prefix of delivery markers, stored among a task's effects and skipped by all releases. No escaped effect name has `@`. */
+/** The name prefix of delivery markers, stored among a task's effects. No escaped effect name has `@`. */
 export const NOTE = "@back-";
 /** How a returned delivery's execution ended: the attempt failed, stopped cleanly, or was cut off by a drain timeout or a halt. */
 export type Mark = "failed" | "stopped" | "drain_timeout" | "halted";
 
 /**
- * A delivery begins in stage 0, and the death of its host counts only in even stages. Version 0.5.0
- * knows the markers of the stages 1 to 3 by these names.
+ * A delivery begins in stage 0, and the death of its host counts only in even stages. The markers
+ * of the stages 1 to 3 are stored under these names.
  */
 const NAMED_STAGES = ["held-", "admitted-", "excused-"];
 const stageMarker = (stage: number): string => NAMED_STAGES[stage - 1] ?? `stage${stage}-`;

@@ -16,7 +16,7 @@ import { readThreadMessage, type ThreadMessage } from "./record.ts";
 
 /*
  * The stored form of the inverted index from which threads are listed: for each term, a chain of blocks with the sequences of the writes
- * that have it. The subjects begin like a fence's, because earlier releases take those for no thread's.
+ * that have it. The subjects begin like a fence's, so that readers of the journal take them for no thread's.
  */
 
 /** The partition whose owner writes the index of all partitions. */

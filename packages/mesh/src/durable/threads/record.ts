@@ -171,8 +171,7 @@ export function encodeThreadMessage(message: ThreadMessage): Uint8Array {
   const { thread, base, index, end, state, records, previous } = message;
   const { encrypted = false, executor, closed, overview } = message;
   const value: unknown[] = [VERSION, thread, base, index, end, stateCode(state), records, previous];
-  // Array index 8 holds `true` (encrypted) or the thread's overview. Earlier releases read anything but `true` as "not encrypted", and
-  // would misread a gap after it.
+  // Array index 8 holds `true` (encrypted) or the thread's overview, or `false` if only later items are set.
   if (encrypted || executor || overview) value.push(encrypted || (overview ?? false));
   if (executor) value.push(executor);
   if (closed) value.push(closed);

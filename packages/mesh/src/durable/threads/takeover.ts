@@ -63,7 +63,7 @@ export class ThreadTakeover {
     this.#position = positionOf(message);
     this.#sequence = last.sequence;
     if (message.executor !== undefined) return this.#collect(message.executor);
-    // An earlier release does not name its executor or say how it left a busy thread, so assume that the work was lost.
+    // An old record names no executor and does not say how it left a busy thread, so assume that the work was lost.
     return message.state === "busy" ? "host_lost" : undefined;
   }
 

@@ -16,7 +16,7 @@ export interface WorkFigures {
   readonly bytesOut: number;
 }
 
-/** The figures of an agent or instance. Null means unknown: the instance is of an older version, or did not answer. */
+/** The figures of an agent or instance. Null means unknown: the instance is a host without Plexus, or did not answer. */
 interface Compared {
   readonly work: WorkFigures | null;
   /** The number of calls and tasks that are running now. */
@@ -31,7 +31,7 @@ interface Compared {
 
 export interface InstanceFigures extends Compared {
   readonly instance: string;
-  /** Why the instance's figures are unknown. */
+  /** Why the instance's figures are unknown. `older version`: it reports only how busy it is, as a host without Plexus does. */
   readonly unknown?: "older version" | "no answer";
 }
 

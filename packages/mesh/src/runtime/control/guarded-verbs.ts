@@ -66,7 +66,7 @@ export class GuardedVerbs {
   }
 }
 
-/** Sends a privileged verb to an instance. An unguarded instance may be an older version that has only the control subject. */
+/** Sends a privileged verb to an instance. An unguarded instance takes it on the control subject. */
 export async function askGuarded(
   runtime: Runtime,
   instance: string,

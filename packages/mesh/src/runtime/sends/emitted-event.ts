@@ -25,7 +25,7 @@ export interface Emitted {
 
 /**
  * The prefix of the ids of a handler's events. Users make their own ids from the handler's id too,
- * so the hash keeps these apart. It is stored with the outbox, where every release reads it.
+ * so the hash keeps these apart. It is stored with the outbox.
  */
 export function emitPrefix(work: string): string {
   return `${work}.emit-${hash("sha256", `emit ${work}`, "hex").slice(0, 12)}`;

@@ -26,8 +26,8 @@ const MAKES_ROOM = "plexus-makes-room";
 const NEVER_MS = 36_500 * 86_400_000;
 
 /**
- * Reads the limits of a topic's stream. A max age that is not the deadline counts as `keep`: earlier
- * releases store it there, and their processes do so again whenever they open the topic.
+ * Reads the limits of a topic's stream. A max age that is not the deadline counts as `keep`,
+ * because the streams of earlier releases have it there.
  */
 export function limitsOf(config: StreamConfig): TopicLimits {
   const { metadata = {}, max_bytes: maxBytes, discard } = config;

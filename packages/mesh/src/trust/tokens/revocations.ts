@@ -12,7 +12,7 @@ const PER_PAGE = 256;
 
 /**
  * The latest revocations, for work that outlives its session's record. They are stored under a fixed number of keys in the sessions'
- * bucket, where earlier releases ignore them and already issued credentials may write.
+ * bucket, where already issued credentials may write.
  */
 export class Revocations {
   readonly #bucket: StoredBucket;

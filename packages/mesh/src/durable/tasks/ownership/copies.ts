@@ -6,7 +6,7 @@ import type { TaskServices } from "../services.ts";
 
 /*
  * The queue can hold two messages for one attempt of a task, in cases that no conditional write prevents: a submission arrives over a
- * connection that its caller has abandoned, an earlier release repeats a submission in a cluster, or a task is woken just as it becomes
+ * connection that its caller has abandoned, an earlier release has stored a submission twice, or a task is woken just as it becomes
  * due. The host runs only the earlier message.
  */
 

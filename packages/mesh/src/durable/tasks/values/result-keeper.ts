@@ -12,7 +12,7 @@ export const LOOK_MS = 600_000;
 
 /**
  * Deletes the copies of results whose waiting work has ended. Also makes the copies that a full queue
- * has refused, and those of tasks that a host of an earlier release has acknowledged.
+ * has refused, and those of tasks that have ended under an earlier release.
  * @param ageMs a younger marker counts as wanted, because it is stored before its work's record
  */
 export async function keepWanted(services: TaskServices, ageMs = LOOK_MS): Promise<void> {
