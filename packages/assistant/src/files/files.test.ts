@@ -103,11 +103,14 @@ describe("a snapshot", () => {
   });
 });
 
+const standIn = (standsFor: object) => ({ mediaType: "text/plain", data: "", standsFor });
+const decoded = (fields: object) =>
+  decodeState({ position: 9, parts: encodeParts([{ ...empty(), ...fields }], 100) });
+const left = (fields: object, ...checked: string[]) =>
+  filesIn(withoutUnchecked(decoded(fields), new Set(checked)));
+
 describe("a snapshot of 0.10.0", () => {
   const reference = filesIn(withReferences([said], 3))[0]!;
-  const standIn = (standsFor: object) => ({ mediaType: "text/plain", data: "", standsFor });
-  const decoded = (fields: object) =>
-    decodeState({ position: 9, parts: encodeParts([{ ...empty(), ...fields }], 100) });
 
   it("gives the references in its stand-ins and in its tools' outputs", () => {
     const output = { result: "Done.", note: "A file is attached.", storedFiles: [reference] };
@@ -127,8 +130,6 @@ describe("a snapshot of 0.10.0", () => {
     const attachments = [standIn({ ...reference, unchecked: effect })];
     const messages = [{ ...said, attachments }];
     const waiting = [{ ...message("1", ""), attachments, guarded: true }];
-    const left = (fields: object, ...checked: string[]) =>
-      filesIn(withoutUnchecked(decoded(fields), new Set(checked)));
 
     expect(left({ waiting })).toEqual([reference]);
     expect(left({ messages }, effect)).toEqual([reference]);
