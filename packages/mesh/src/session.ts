@@ -19,6 +19,7 @@ import { keepConnectionMoving } from "./moving-connection.ts";
 import { StopOrders } from "./runtime/halts/stop-orders.ts";
 import { StopPages } from "./runtime/halts/stop-pages.ts";
 import { HaltStore } from "./runtime/halts/store.ts";
+import { HeldKeys } from "./runtime/executor/held-keys.ts";
 import { Halts } from "./runtime/halts.ts";
 import { refreshGauges } from "./hosting/gauges.ts";
 import { Health } from "./runtime/health.ts";
@@ -197,6 +198,7 @@ export class Session extends Features implements HostingContext {
       figures: new LocalFigures(),
       saturation,
       quarantine: new Quarantine(log),
+      heldKeys: new HeldKeys(log),
       stalls: new Stalls({ link, saturation, log }),
       // These members need the runtime, so they are assigned below. Getters would make V8 look up every runtime property by name.
       transfers: undefined!,
@@ -351,6 +353,7 @@ export class Session extends Features implements HostingContext {
     await drained;
     await Promise.all([...this.subscriptions].map((subscription) => subscription.unsubscribe()));
     await this.written();
+    await this.#runtime.heldKeys.close();
     await this.leases.close(); // close leases late, because finishing handlers may need them
     if (this.tracer) await this.tracer.close();
     if (this.audit) await this.audit.close();

@@ -3,7 +3,7 @@ import type { AskOptions, Mesh, TaskContext } from "@plexus/mesh";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { waitingLimit } from "../../../packages/mesh/src/durable/tasks/workers/waiting-tasks.ts";
-import { metric, useMeshes } from "../../support/mesh.ts";
+import { fired, metric, useMeshes } from "../../support/mesh.ts";
 
 const meshes = useMeshes();
 const Claims = topic("claims.{id}", { schema: z.object({ id: z.string() }), durable: true });
@@ -57,7 +57,7 @@ const thenWaiting =
   (handler: Handler, seen: unknown[]): Handler =>
   async (mesh, context) => {
     seen.push(await handler(mesh, context));
-    return new Promise(() => {});
+    throw await fired(context.signal);
   };
 
 test("an answered question is asked again in other words, and its effect does not repeat", async () => {

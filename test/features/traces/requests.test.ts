@@ -12,7 +12,7 @@ import { END, START, StateGraph, graphTask, hostGraph, remoteGraph } from "@plex
 import { afterAll, expect, test } from "vitest";
 import { z } from "zod";
 import { plexus } from "../../support/cli.ts";
-import { gate, silent, upTo } from "../../support/mesh.ts";
+import { fired, gate, silent, upTo } from "../../support/mesh.ts";
 import { deployment } from "../../support/models.ts";
 import { startSecured } from "../../support/secured.ts";
 
@@ -131,19 +131,19 @@ test("the cost of an effect outlives the host that has paid it", async () => {
   await using mesh = await join();
   await using model = await centModel(mesh);
   const paid = gate();
-  const host = (then: () => unknown) =>
+  const host = (then: (signal: AbortSignal) => unknown) =>
     mesh.host(
       Packer,
       {
         async pack(_, context) {
           await context.effect(["size"], () => model.ask());
           paid.open();
-          await then();
+          await then(context.signal);
         },
       },
       { drainTimeout: 10 },
     );
-  const first = await host(() => gate().opened);
+  const first = await host(fired);
   await mesh.publish(Orders, lamp, { id: "o" });
   await paid.opened;
   expect((await explain(mesh, "o")).request!.costUsd).toBe(0.01);

@@ -12,7 +12,7 @@ export interface DrainLimits {
 /** Tests lower them. */
 export const DEFAULT_LIMITS: DrainLimits = { workMs: 30_000, effectsMs: 5 * 60_000 };
 
-/** The least time for which work keeps its key while its canceled handler still runs. Tests lower it. */
+/** How long a drain or a flow key waits for a canceled handler to end. Tests lower it. */
 export const keyHold = { ms: 10_000 };
 
 /** Converts a host's `drainTimeout` option to limits. An explicit timeout applies to both limits. */

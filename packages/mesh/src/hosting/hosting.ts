@@ -146,8 +146,10 @@ export class Hosting {
     });
     const drain = async (): Promise<void> => {
       await host.drain();
-      context.lifelines.leave(info.instance);
       this.agents.delete(host);
+      await runtime.heldKeys.afterRelease(host.tasks?.held, () =>
+        context.lifelines.leave(info.instance),
+      );
     };
     host.countLater = (request) => countForInbox(context, contract, request);
     host.listen();
@@ -272,7 +274,8 @@ export class Hosting {
   }
 
   #hosts(): (HostedAgent | HostedEntity)[] {
-    return [...this.agents, ...this.#context.hostedEntities];
+    const entities = [...this.#context.hostedEntities].filter(({ hasDrained }) => !hasDrained);
+    return [...this.agents, ...entities];
   }
 
   async close(): Promise<void> {

@@ -13,6 +13,7 @@ import type { FailedWork, WorkOwner } from "../base/failed-work.ts";
 import type { Auditor } from "./auditor.ts";
 import type { Canaries } from "./canaries.ts";
 import type { Directory } from "./directory.ts";
+import type { HeldKeys } from "./executor/held-keys.ts";
 import type { Halts } from "./halts.ts";
 import type { Health } from "./health.ts";
 import type { Inbox } from "./inbox.ts";
@@ -163,6 +164,7 @@ export interface Runtime {
   readonly places: LocalityStats | undefined;
   readonly chains: Chains;
   readonly waits: HeldWaits;
+  readonly heldKeys: HeldKeys;
   readonly emitted: EmittedEvents;
   readonly domains: Domains;
   /** Writes to the audit trail. Undefined if auditing is off in this process. */

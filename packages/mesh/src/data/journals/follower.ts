@@ -166,10 +166,17 @@ export class Follower implements JournalSubscription {
 
   async #stop(): Promise<void> {
     await Promise.all([this.drain(), this.#cursor.end()]);
-    // A canceled handler whose effect waits for the broker ends only when the connection closes.
-    if (this.#services.runtime.link.connected || !this.#current?.records.isUsed)
-      await this.#working;
-    this.#follower.letter?.close();
+    const { link, heldKeys } = this.#services.runtime;
+    await heldKeys.afterRelease(this.held, async () => {
+      // A canceled handler whose effect waits for the broker ends only when the connection closes.
+      if (link.connected || !this.#current?.records.isUsed) await this.#working;
+      this.#follower.letter?.close();
+    });
+  }
+
+  /** Set while a handler that has outlasted the drain still runs. */
+  get held(): Promise<unknown> | undefined {
+    return this.#executor.held;
   }
 
   /** Begins no further event. Resolves when the running handler has ended, or has outlasted the drain. */
@@ -219,7 +226,7 @@ export class Follower implements JournalSubscription {
   }
 
   get #waits(): HeldWait[] {
-    const wait = this.#current?.wait;
+    const wait = this.#executor.wait ?? this.#current?.wait;
     return wait ? [{ kind: "follower", name: this.#follower.owner, count: 1, ...wait }] : [];
   }
 

@@ -87,7 +87,8 @@ export class NamedFollower implements JournalSubscription {
   async #stop(): Promise<void> {
     // Keep the lease until the handler has ended, or the next leader would handle the same event beside it.
     await this.#follower?.drain();
-    await this.#election?.resign();
+    const { heldKeys } = this.#context.journals.services.runtime;
+    await heldKeys.afterRelease(this.#follower?.held, () => this.#election?.resign());
   }
 
   /** Stores the initial position, unless a position exists or another process stores one first. */
@@ -126,6 +127,7 @@ export class NamedFollower implements JournalSubscription {
         throw error;
       } finally {
         await follower.stop();
+        await follower.held;
         await stored.leave();
       }
     } catch (error) {

@@ -70,6 +70,8 @@ export abstract class HostedPartition implements LogOwner {
   /** Executes a request's command. Rejects with an `isMoved` error if this process does not own the command's key. */
   abstract execute(arrived: Arrived, deadlineMs: number): Promise<Outcome>;
   commandWaits?(): HeldWait[] | undefined;
+  /** Set while a command that has outlasted the drain keeps its key. */
+  held?(): Promise<unknown> | undefined;
   /** Returns the error for a request that a later command has refused while it waited. */
   refusalOf?(request: Envelope): MeshError | undefined;
   /** Called for each request and each of its repetitions, also if another process answers it. */

@@ -83,6 +83,8 @@ export class HostedEntity implements PartitionContext {
   readonly #partitions: PartitionSet;
   /** The requests whose callers are waiting for an answer. */
   readonly unanswered = new ChurnSet<{ readonly reply: string | undefined }>();
+  /** True once a drain has resolved that had to wait for a canceled command, which may still run. */
+  hasDrained = false;
   #running = 0;
   #control: LinkSubscription | undefined;
   #guarded: GuardedVerbs | undefined;
@@ -290,11 +292,20 @@ export class HostedEntity implements PartitionContext {
     const reached = watchForBroker(this.#runtime.link, workMs);
     let inTime = await settledWithin(finished, workMs + CANCEL_MS);
     // A canceled direct command that ignores its signal must not prolong the drain.
-    const hasCommands = () => this.#partitions.all.some(({ underway }) => underway.hasLiveCommand);
+    const hasCommands = () =>
+      this.#partitions.held !== undefined ||
+      this.#partitions.all.some(({ underway }) => underway.hasLiveCommand);
     const isWorking = this.hasThreads || hasCommands();
     inTime ||= await settledWithin(finished, RELEASE_MS - CANCEL_MS);
     inTime ||= isWorking && reached() && (await settledWithin(finished, effectsMs - workMs));
-    inTime ||= hasCommands() && (await settledWithin(finished, keyHold.ms + CANCEL_MS));
+    if (inTime || !hasCommands()) return this.#finish(inTime, left);
+    await settledWithin(finished, Math.max(0, keyHold.ms + CANCEL_MS - RELEASE_MS));
+    const finish = async () => this.#finish(await settledWithin(finished, RELEASE_MS), left);
+    await this.#runtime.heldKeys.afterRelease(this.#partitions.held, finish);
+    this.hasDrained = true;
+  }
+
+  async #finish(inTime: boolean, left: Promise<void>): Promise<void> {
     if (!inTime) {
       const about = { instance: this.instance };
       this.#runtime.log.warn(about, "drain timeout: partitions are left to expire");
@@ -303,7 +314,7 @@ export class HostedEntity implements PartitionContext {
     for (const { partition } of this.#partitions.owned) this.#partitions.drop(partition);
     this.#closed.abort(canceledError(`Instance ${this.instance} has drained.`));
     await left;
-    await settledWithin(this.#runtime.offers.ended(this.instance), workMs);
+    await settledWithin(this.#runtime.offers.ended(this.instance), this.#drainLimits.workMs);
     this.#runtime.outbox.flushTurn();
     await this.#runtime.link.settle();
     this.#control?.unsubscribe();

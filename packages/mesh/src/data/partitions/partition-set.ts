@@ -40,6 +40,12 @@ export class PartitionSet {
     return [...this.owned, ...this.#formerlyOwned];
   }
 
+  /** Set while commands that have outlasted a drain keep their keys. Resolves when they have left. */
+  get held(): Promise<unknown> | undefined {
+    const held = this.all.flatMap((one) => one.held?.() ?? []);
+    return held.length > 0 ? Promise.all(held) : undefined;
+  }
+
   /** The number of owned partitions. */
   get size(): number {
     return this.#owned.size;

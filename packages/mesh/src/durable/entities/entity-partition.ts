@@ -133,11 +133,14 @@ export class EntityPartition extends HostedPartition implements LaneContext {
   }
 
   override commandWaits() {
-    return this.#lane?.waits.map((one) => ({
-      kind: "command" as const,
-      name: this.entity,
-      ...one,
-    }));
+    const { wait } = this.executor;
+    const source = { kind: "command", name: this.entity } as const;
+    const postponed = this.#lane?.waits.map((one) => ({ ...source, ...one })) ?? [];
+    return wait ? [...postponed, { ...source, ...wait, count: 0 }] : postponed;
+  }
+
+  override held(): Promise<unknown> | undefined {
+    return this.executor.held;
   }
 
   obeyHalts(): void {

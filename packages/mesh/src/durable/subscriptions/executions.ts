@@ -77,6 +77,10 @@ export class Executions implements Member {
     return this.#executor.drain(canceledError("The subscription has ended."), limits, idle);
   }
 
+  get held(): Promise<unknown> | undefined {
+    return this.#executor.held;
+  }
+
   countReceived(): void {
     this.received++;
     this.runtime.figures.topics.received(this.topic.name);

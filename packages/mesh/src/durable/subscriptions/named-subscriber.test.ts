@@ -68,10 +68,11 @@ describe("effects", () => {
       );
     };
     const hanging = member(() => gate().opened);
-    const first = await mesh.subscribe(Numbers, hanging, { name: "a", drainTimeout: 1 });
+    const first = await meshes.join();
+    await first.subscribe(Numbers, hanging, { name: "a", drainTimeout: 1 });
     await mesh.publish(Numbers, 1);
     await expect.poll(() => keys.flat()).toHaveLength(3);
-    await first.unsubscribe();
+    await first.close();
     await mesh.subscribe(Numbers, member(String), { name: "a" });
     await expect.poll(() => keys).toEqual(keys.map(([key]) => [key, key]));
   });

@@ -368,7 +368,13 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     handBack("postponed");
     if (this.#idle) this.#onIdle?.();
     if (!(await settledWithin(idle, this.#drainLimits.workMs))) handBack("queued");
-    if (!(await drained)) {
+    const inTime = await drained;
+    const finish = () => this.#finish(inTime, idle);
+    await this.#runtime.heldKeys.afterRelease(this.#executions.held, finish);
+  }
+
+  async #finish(inTime: boolean, idle: Promise<void>): Promise<void> {
+    if (!inTime) {
       await Promise.all(this.#events.map((event) => this.#handBack(event)));
       await settledWithin(idle, HAND_BACK_MS);
     }

@@ -58,6 +58,8 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
     | {
         readonly load: { running: number; slots: number };
         readonly results: InstanceReport["taskResults"];
+        /** Set while a task that has outlasted the drain keeps its key. */
+        readonly held: Promise<unknown> | undefined;
         /** The instance's progress in a lane, for another host of the agent. */
         taken(consumer: string): unknown;
         /** Counts another role's messages against a budget of calls. */
@@ -250,9 +252,12 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
     await tasksDrained;
     this.runtime.outbox.flushTurn();
     await this.runtime.link.settle();
-    this.#control?.unsubscribe();
-    this.#guarded?.close();
-    this.runtime.figures.remove(this.info.instance);
+    // Other hosts ping this one before they take over a task whose heartbeats are late.
+    await this.runtime.heldKeys.afterRelease(this.tasks?.held, () => {
+      this.#control?.unsubscribe();
+      this.#guarded?.close();
+      this.runtime.figures.remove(this.info.instance);
+    });
   }
 
   #receive(data: Uint8Array, subject: string, reply: string | undefined): void {

@@ -3,8 +3,8 @@ import {
   hasCountedCalls,
   lineageOf,
   packLineage,
+  raceSignal,
   readLineage,
-  settledWithin,
   toMeshError,
   isDoubtful,
   asOwnFailure,
@@ -44,6 +44,9 @@ export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<E
   #stop: MeshError | undefined;
   #ending: Promise<unknown> | undefined;
   #leaving: Promise<void> | undefined;
+  /** Set once a drain has canceled the handler. */
+  #eviction: Promise<void> | undefined;
+  #isHolding = false;
   #hasLeft = false;
 
   constructor(runtime: Runtime, kind: KindRules<Item>, item: Item) {
@@ -54,6 +57,11 @@ export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<E
 
   get released(): boolean {
     return this.#hasLeft || this.item.released;
+  }
+
+  /** Set while a handler that a drain has canceled still runs and keeps its key. Resolves when the work has left. */
+  get held(): Promise<void> | undefined {
+    return this.#isHolding && !this.released ? this.#eviction : undefined;
   }
 
   get permit(): Permit | undefined {
@@ -144,23 +152,50 @@ export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<E
     return this.item.giveUp(error);
   }
 
-  /** Calls `interrupt` as soon as that wastes no model call and no running effect. */
-  handOn(reason: MeshError, interrupt: (cause: LeaveCause) => void): void {
+  /** Evicts the handler as soon as that wastes no model call and no running effect. */
+  handOn(reason: MeshError, letGo: AbortSignal): void {
     const { gate, scope } = this.handler!;
-    if (gate.underway === 0) return scope.receiving ? undefined : interrupt("drain_timeout");
+    const evict = (cause: LeaveCause) => void this.evict(reason, cause, letGo);
+    if (gate.underway === 0) return scope.receiving ? undefined : evict("drain_timeout");
     gate.close(() => {
       if (gate.underway > 0) return;
-      if (gate.held === 0) setTimeout(interrupt, LAST_STEP_MS, "drain_timeout").unref();
-      else if (this.handler) interrupt("stopped");
+      if (gate.held === 0) setTimeout(evict, LAST_STEP_MS, "drain_timeout").unref();
+      else if (this.handler) evict("stopped");
       else if (!this.released) this.leave(reason, "stopped"); // a task's outbox passes the gate too
     });
   }
 
+  /** Interrupts the handler for a drain. The work keeps its key until the handler ends, or `letGo` fires. */
+  evict(reason: MeshError, cause: LeaveCause, letGo: AbortSignal): Promise<void> | undefined {
+    const hold = async ({ handling }: Execution): Promise<void> => {
+      this.#isHolding = true;
+      await raceSignal(Promise.allSettled([handling]), letGo).catch(() => {
+        const { link, log } = this.#runtime;
+        const { title, fields } = this.item.facts();
+        if (link.connected && !this.released)
+          log.warn(fields, `${title} ignores its signal, and now loses its key`);
+      });
+      this.#isHolding = false;
+    };
+    return (this.#eviction ??= this.#interrupt(reason, cause, hold));
+  }
+
+  /** Interrupts the handler for a halt, unless a drain has done so. */
+  halt(reason: MeshError): void {
+    if (this.#eviction) return;
+    const hold = () => (this.#kind.awaitsCanceled ? this.#ending : undefined);
+    void this.#interrupt(reason, "halted", hold);
+  }
+
   /**
    * Cancels the running handler, and then returns the work to its source.
-   * @param holdMs how long the work keeps its key if the handler does not end
+   * @param hold resolves when the work may give up its key
    */
-  interrupt(reason: MeshError, cause: LeaveCause, holdMs: number): Promise<void> | undefined {
+  #interrupt(
+    reason: MeshError,
+    cause: LeaveCause,
+    hold: (execution: Execution) => Promise<unknown> | undefined,
+  ): Promise<void> | undefined {
     if (this.handler === undefined || this.released) return undefined;
     const execution = this.handler;
     const { log } = this.#runtime;
@@ -170,10 +205,9 @@ export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<E
     execution.scope.cancel(reason);
     execution.gate.refuse(reason);
     const leave = async (): Promise<void> => {
-      const hasEnded = !this.item.holdsKey || holdMs === 0 || (await this.#hold(execution, holdMs));
+      if (this.item.holdsKey) await hold(execution);
       await execution.keepResults(undefined, KEEP_MS);
       if (this.released) return;
-      if (!hasEnded) log.warn(fields, `${title} ignores its signal, and now loses its key`);
       this.leave(reason, cause);
       execution.abandon();
     };
@@ -184,12 +218,6 @@ export class Attempt<Item extends WorkItem<End>, End> implements AttemptedWork<E
     this.#hasLeft = true;
     this.item.leave(reason, cause);
     this.permit?.end();
-  }
-
-  /** Resolves with false if the canceled handler still runs after `ms`. A drain ends a hold without a limit. */
-  #hold({ handling }: Execution, ms: number): Promise<boolean> {
-    if (ms === Infinity) return this.#ending!.then(() => true);
-    return settledWithin(Promise.allSettled([handling]), ms);
   }
 
   async #supervise(execution: Execution, ending: Promise<WorkOutcome>): Promise<WorkOutcome> {

@@ -8,12 +8,12 @@ import {
   type GateResult,
   type Gates,
   type MeshError,
+  type Wait,
 } from "@plexus/core";
-import { nowMs } from "../../base/clock.ts";
 import { keyHold, watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
 import type { Runtime } from "../runtime.ts";
 import { Attempt } from "./attempt.ts";
-import type { LeaveCause, WorkItem, KindRules } from "./work-item.ts";
+import type { WorkItem, KindRules } from "./work-item.ts";
 
 /**
  * Executes the stored work of one worker, subscription, partition or follower. It applies the rules
@@ -28,6 +28,8 @@ export class Executor<Item extends WorkItem<End>, End = void> {
   #drainReason: MeshError | undefined;
   /** True once a drain has run out of time, after which no handler starts. */
   #isOverdue = false;
+  /** When the drain began, in ms since the epoch. */
+  #drainedAt: number | undefined;
   #ignoreHalts: (() => void) | undefined;
 
   constructor(runtime: Runtime, kind: KindRules<Item>) {
@@ -75,14 +77,15 @@ export class Executor<Item extends WorkItem<End>, End = void> {
 
   /**
    * Waits for the running handlers, and then for their effects and model calls. It cancels the
-   * rest, and returns their work to its source. Work keeps its key until its handler has ended.
+   * rest, and returns their work to its source. Work keeps its key until its handler has ended,
+   * which may be after this has resolved: see {@link held}.
    * @param idle resolves when the caller has no more work in hand
    * @returns false if time has run out, so that the caller must return what it still has
    */
   async drain(reason: MeshError, limits: DrainLimits, idle: Promise<unknown>): Promise<boolean> {
-    const { link } = this.#runtime;
+    const { link, heldKeys } = this.#runtime;
     const { workMs, effectsMs } = limits;
-    const untilMs = nowMs() + effectsMs;
+    this.#drainedAt = Date.now();
     this.#drainReason = reason;
     this.#draining.abort();
     for (const attempt of this.#attempts)
@@ -90,18 +93,44 @@ export class Executor<Item extends WorkItem<End>, End = void> {
     const reached = watchForBroker(link, workMs);
     if (await settledWithin(idle, workMs)) return true;
     this.#isOverdue = true;
-    const interrupt = (attempt: Attempt<Item, End>, cause: LeaveCause) => {
-      // Without a broker, this process can neither keep a key nor record a result.
-      const holdMs = Math.max(reached() ? untilMs - nowMs() : 0, link.connected ? keyHold.ms : 0);
-      return attempt.interrupt(reason, cause, holdMs);
-    };
+    const givingUp = new AbortController();
+    const letGo = AbortSignal.any([givingUp.signal, heldKeys.closed]);
     if (effectsMs > workMs && reached()) {
-      for (const attempt of this.#handling)
-        attempt.handOn(reason, (why) => void interrupt(attempt, why));
+      for (const attempt of this.#handling) attempt.handOn(reason, letGo);
       if (await settledWithin(idle, effectsMs - workMs)) return true;
     }
-    await Promise.all(this.#handling.map(async (attempt) => interrupt(attempt, "drain_timeout")));
+    // Without a broker, this process can neither keep a key nor record a result.
+    if (!link.connected) givingUp.abort();
+    const evict = async (attempt: Attempt<Item, End>): Promise<void> => {
+      const left = attempt.evict(reason, "drain_timeout", letGo);
+      if (left === undefined || (await settledWithin(left, keyHold.ms))) return;
+      if (this.#kind.isLocal) givingUp.abort();
+      else if (attempt.held) return this.#warnOfHold(attempt.item);
+      await left;
+    };
+    await Promise.all(this.#handling.map(evict));
     return false;
+  }
+
+  /**
+   * Set while a handler that the drain has canceled keeps its key. Resolves when all such work has
+   * left. Until then the caller must keep its heartbeats and leases, by `HeldKeys.afterRelease`.
+   */
+  get held(): Promise<unknown> | undefined {
+    const held = this.#handling.flatMap((attempt) => attempt.held ?? []);
+    return held.length > 0 ? Promise.all(held) : undefined;
+  }
+
+  /** The wait of the work behind a held key, for the report of waits. */
+  get wait(): Wait | undefined {
+    const isHeld = this.#handling.some(({ held }) => held !== undefined);
+    return isHeld ? { reason: "slow handler", since: this.#drainedAt } : undefined;
+  }
+
+  #warnOfHold(item: Item): void {
+    const { title, fields } = item.facts();
+    const text = `${title} ignores its signal, and keeps its key until its handler ends or the mesh closes. End the process to free the key`;
+    this.#runtime.log.warn(fields, text);
   }
 
   get #handling(): Attempt<Item, End>[] {
@@ -126,12 +155,12 @@ export class Executor<Item extends WorkItem<End>, End = void> {
 
   #obeyHalts(): void {
     const { halts } = this.#runtime;
-    const { owner, halts: obeys, awaitsCanceled } = this.#kind;
+    const { owner, halts: obeys } = this.#kind;
     const ofProcess = obeys === "process" ? halts.stopProcess() : undefined;
     for (const attempt of this.#handling) {
       const halt = obeys === "capability" ? halts.stop(owner, attempt.item.name) : ofProcess;
       const stop = attempt.checkStop();
-      if (halt) void attempt.interrupt(halt, "halted", awaitsCanceled ? Infinity : 0);
+      if (halt) attempt.halt(halt);
       else if (stop) attempt.handler?.scope.cancel(stop.error);
     }
   }

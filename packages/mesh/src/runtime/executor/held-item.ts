@@ -73,6 +73,7 @@ export function heldExecutor(host: HeldHost, isStoppable: boolean): HeldExecutor
     halts: host.isStored ? "process" : "none",
     isStoppable,
     awaitsCanceled: true,
+    isLocal: !host.isStored,
     gates: {
       claim: [({ piece, records }) => (piece.isInherited ? records.recall() : undefined)],
       read: [countDeath],

@@ -30,6 +30,8 @@ export interface KindRules<Item> {
   readonly isStoppable: boolean;
   /** True if a handler that a halt or a stop has canceled is awaited, however long it takes. */
   readonly awaitsCanceled: boolean;
+  /** True if no other process can take the work, so that a drain need not keep a key in the background. */
+  readonly isLocal?: boolean;
   /** The checks before the handler, in their order. */
   readonly gates: {
     /** Find out whether this process has the work. They read no input, which may end a process. */

@@ -135,12 +135,16 @@ export class Tasks {
       get results() {
         return worker.report;
       },
+      get held() {
+        return worker.executor.held;
+      },
       charge: (charge) => this.callCounts.add(charge),
       taken: (consumer) => worker.history.report(consumer, worker.runs.values()),
       drain: async () => {
         ignoreHalts();
         await worker.drain();
-        this.#workers.delete(worker);
+        const forget = () => this.#workers.delete(worker);
+        await this.#runtime.heldKeys.afterRelease(worker.executor.held, forget);
       },
     };
   }

@@ -334,20 +334,23 @@ export class TaskWorker implements RunOwner {
       if (isOutsideHandler && !ownership.gate.underway) ownership.handBack(reason, "drain_timeout");
     await drained;
     stopWatching();
-    for (const run of this.runs.values()) run.ownership.handBack(reason, "drain_timeout");
-    await settledWithin(this.#whenIdle(), HAND_BACK_MS);
-    await settledWithin(this.flow.close(), HAND_BACK_MS);
-    await waking;
-    await this.#copier.settled();
-    await settledWithin(this.#acks.close(), HAND_BACK_MS);
-    this.requestedCancels.close();
-    clearInterval(this.#beats);
-    this.#stopRefreshing?.();
-    this.#membershipChanged.cancel();
-    this.#unwatch?.();
-    this.#announcer.close();
-    if (this.runs.size === 0 && this.services.runtime.link.connected)
-      await this.#host.drained(nowMs() - stoppedMs);
+    const finish = async (): Promise<void> => {
+      for (const run of this.runs.values()) run.ownership.handBack(reason, "drain_timeout");
+      await settledWithin(this.#whenIdle(), HAND_BACK_MS);
+      await settledWithin(this.flow.close(), HAND_BACK_MS);
+      await waking;
+      await this.#copier.settled();
+      await settledWithin(this.#acks.close(), HAND_BACK_MS);
+      this.requestedCancels.close();
+      clearInterval(this.#beats);
+      this.#stopRefreshing?.();
+      this.#membershipChanged.cancel();
+      this.#unwatch?.();
+      this.#announcer.close();
+      if (this.runs.size === 0 && this.services.runtime.link.connected)
+        await this.#host.drained(nowMs() - stoppedMs);
+    };
+    await this.services.runtime.heldKeys.afterRelease(this.executor.held, finish);
   }
 
   /** Recreates the task queues' consumers after one has disappeared, because a process deleted it or the broker lost it. */
