@@ -106,7 +106,8 @@ export class Executor<Item extends WorkItem<End>, End = void> {
       if (left === undefined || (await settledWithin(left, keyHold.ms))) return;
       if (this.#kind.isLocal) givingUp.abort();
       else if (attempt.held) return this.#warnOfHold(attempt.item);
-      await left;
+      // Work that another process has taken meanwhile has no key to hold, and its handler may never end.
+      if (!attempt.released) await left;
     };
     await Promise.all(this.#handling.map(evict));
     return false;
