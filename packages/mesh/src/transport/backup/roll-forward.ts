@@ -153,7 +153,7 @@ export class RollForward {
     const last = ({ config }: Restored, subject: string) =>
       this.#connection.message(config.name, { last_by_subj: subject });
     await mapConcurrently([...this.#queues.get(root)!], AT_ONCE, async ([id, subject]) => {
-      const result = await last(results, `${root}.done.${id}`);
+      const result = await last(results, `${root}.*.${id}`); // an isolated agent has two such subjects
       const task = result && (await last(queue, subject));
       // An older result is that of an earlier task with the same key.
       if (!result || !task || Date.parse(result.time) < Date.parse(task.time)) return;
