@@ -9,7 +9,8 @@ import { KINDS, PATIENTLY, failingKinds, porter, type Handler } from "./kinds.ts
 
 const meshes = useMeshes();
 const TIMED = ["task", "listener"] as const;
-const TIMEOUT_MS = 1_000;
+/** The handler's own submissions count toward it, and the first one creates its child's queue. */
+const TIMEOUT_MS = 4_000;
 const options = { timeout: TIMEOUT_MS, drainTimeout: 1 };
 
 const Child = agent("child", {
