@@ -1,4 +1,10 @@
-import { ERROR_CODES, isHandoffLock, mapConcurrently, waitAfter } from "@plexus/core";
+import {
+  ERROR_CODES,
+  failedWorkAgent,
+  isHandoffLock,
+  mapConcurrently,
+  waitAfter,
+} from "@plexus/core";
 import type { Entity, ErrorCode, Wait } from "@plexus/core";
 import { ignoring } from "../base/expected-errors.ts";
 import type { ListedThread, ThreadQuery } from "../durable/threads/listing.ts";
@@ -36,13 +42,16 @@ export async function surveyProcesses(mesh: Mesh): Promise<Surveyed[]> {
       : surveyTurns(mesh, contract)
     ).catch(UNLESS_REFUSED),
   );
-  const followers = new Set(waits.flatMap(({ kind, name }) => (kind === "follower" ? name : [])));
+  const mayReadOwner = ({ kind, name }: HeldWait) =>
+    kind === "follower"
+      ? reader.mayRead(`journal:${name.split(".")[0]}`)
+      : mayRead(failedWorkAgent(kind, name));
+  const others = waits.filter(({ kind }) => kind !== "command" && kind !== "run");
+  const byOwner = Map.groupBy(others.filter(mayReadOwner), ({ kind, name }) => `${kind} ${name}`);
   return [
     ...threads.flatMap((some) => some ?? []),
     ...[...stored].map(([name, count]) => surveyCommands(mesh, name, count, held("command", name))),
-    ...[...followers]
-      .filter((name) => reader.mayRead(`journal:${name.split(".")[0]}`))
-      .map((name) => surveyFollower(mesh, name, held("follower", name))),
+    ...byOwner.values().map((some) => surveyHeld(mesh, some)),
   ];
 }
 
@@ -100,11 +109,13 @@ function surveyCommands(mesh: Mesh, name: string, stored: number, waits: HeldWai
   return { kind: "command", name, survey, halt };
 }
 
-function surveyFollower(mesh: Mesh, name: string, waits: HeldWait[]): Surveyed {
+/** Surveys an owner, such as a follower, of which only the waits that its process states are known. */
+function surveyHeld(mesh: Mesh, waits: HeldWait[]): Surveyed {
+  const { kind, name } = waits[0]!;
   const halt = waits.some(({ reason }) => reason === "halted")
     ? sessionOf(mesh).requireOpen().halts.ofProcess
     : undefined;
-  return { kind: "follower", name, survey: surveyOf(waits), halt };
+  return { kind, name, survey: surveyOf(waits), halt };
 }
 
 async function surveyRuns(mesh: Mesh, contract: Entity, waits: HeldWait[]): Promise<Surveyed[]> {

@@ -113,7 +113,7 @@ export interface OfferedAnswers {
 
 /** An amount of work that waits in the memory of its process. @internal */
 export interface HeldWait extends Wait {
-  readonly kind: WorkKind;
+  readonly kind: Exclude<WorkKind, "schedule">;
   /** The entity, the graph, or the journal followed by the follower's name. */
   readonly name: string;
   readonly count: number;

@@ -1,8 +1,8 @@
-import { GRAPH_PREFIX, assistantOf, type WaitingReason } from "@plexus/core";
+import { GRAPH_PREFIX, assistantOf, type WaitingReason, type WorkKind } from "@plexus/core";
 
 /** A queue, a subscription, an entity, a follower, a graph or an assistant, with the kind of its work. */
 export interface WorkSource {
-  readonly kind: "task" | "event" | "command" | "follower" | "run" | "turn" | "failed turn";
+  readonly kind: "task" | "event" | "failed turn" | Exclude<WorkKind, "schedule">;
   /** `agent.capability`, the name of a subscription to `topic`, `journal.follower`, or the agent name of an entity, a graph or an assistant. */
   readonly name: string;
   readonly topic?: string | undefined;
@@ -96,6 +96,7 @@ export function commandFor(reason: WaitingReason, { kind, name, topic }: WorkSou
   if (kind === "run") return `plexus workflow ls ${name.slice(GRAPH_PREFIX.length)}`;
   if (kind === "task") return `plexus task ls --agent ${name.split(".")[0]}`;
   if (kind === "command") return `plexus shards ${name}`;
-  if (kind !== "event") return `plexus conversations ${assistantOf(name)}`;
+  if (kind === "turn" || kind === "failed turn") return `plexus conversations ${assistantOf(name)}`;
+  if (kind !== "event") return "plexus doctor";
   return `plexus topic ${reason === "paused" ? "resume" : "stuck"} '${topic}' ${name}`;
 }
