@@ -1,4 +1,4 @@
-import { canceledError, currentWork, outgoingTrace, resolveRetry } from "@plexus/core";
+import { canceledError, resolveRetry } from "@plexus/core";
 import { expect, onTestFinished, test } from "vitest";
 import { gate, useMeshes } from "../../../../../test/support/mesh.ts";
 import { keyHold } from "../../base/drain-limits.ts";
@@ -41,7 +41,7 @@ test("a drain ends if another process takes the work of a canceled handler that 
     isInherited: false,
     title: "event 1",
     fields: {},
-    message: { id: "1", sender: "test", trace: outgoingTrace(currentWork()), depth: 0 },
+    message: { id: "1", sender: "test", trace: undefined, lineage: undefined, depth: 0 },
     input: null,
     count: undefined,
   });
