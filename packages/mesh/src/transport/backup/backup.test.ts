@@ -386,7 +386,8 @@ test("a task that has ended without its acknowledgment keeps its result in a bac
   await sleep(8_000);
 
   // The other streams of a real backup take long enough for the broker to delete what has expired.
-  const linger = () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_000);
+  const never = new Int32Array(new SharedArrayBuffer(4));
+  const linger = () => void Atomics.wait(never, 0, 0, 2_000);
   await restore({ onProgress: during("restore", `${t.name}-tasks`, linger) });
   const kept = async () => (await broker.info(results, { subjects_filter: ">" })).state.subjects;
   await expect.poll(kept).toEqual({ [subject]: 1 });
