@@ -19,7 +19,7 @@ import { keepConnectionMoving } from "./moving-connection.ts";
 import { StopOrders } from "./runtime/halts/stop-orders.ts";
 import { StopPages } from "./runtime/halts/stop-pages.ts";
 import { HaltStore } from "./runtime/halts/store.ts";
-import { HeldKeys } from "./runtime/executor/held-keys.ts";
+import { HeldKeys } from "./runtime/held-keys.ts";
 import { Halts } from "./runtime/halts.ts";
 import { refreshGauges } from "./hosting/gauges.ts";
 import { Health } from "./runtime/health.ts";

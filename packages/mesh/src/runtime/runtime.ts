@@ -13,7 +13,7 @@ import type { FailedWork, WorkOwner } from "../base/failed-work.ts";
 import type { Auditor } from "./auditor.ts";
 import type { Canaries } from "./canaries.ts";
 import type { Directory } from "./directory.ts";
-import type { HeldKeys } from "./executor/held-keys.ts";
+import type { HeldKeys } from "./held-keys.ts";
 import type { Halts } from "./halts.ts";
 import type { Health } from "./health.ts";
 import type { Inbox } from "./inbox.ts";

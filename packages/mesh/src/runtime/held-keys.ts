@@ -1,4 +1,4 @@
-import type { Logger } from "../../base/log.ts";
+import type { Logger } from "../base/log.ts";
 
 /** The drains of one mesh that continue in the background, because a handler still runs and keeps its key. */
 export class HeldKeys {
