@@ -152,7 +152,7 @@ test("a cancel names the children that it leaves, at any depth", async () => {
   const [mesh, left] = [await meshes.join(), [] as string[]];
   const submit = async (name: "lead" | "measure", key: string) =>
     mesh.submit(Yard, name, key, { key });
-  await mesh.host(Yard, {
+  const host = await mesh.host(Yard, {
     async lead(depth) {
       left.push((await submit("measure", `${depth} aside`)).id);
       await (await submit(depth === "top" ? "lead" : "measure", `below ${depth}`)).result();
@@ -166,10 +166,16 @@ test("a cancel names the children that it leaves, at any depth", async () => {
   const services = sessionOf(mesh).tasks.services(Yard.name);
   const leads = (await mesh.tasks.list()).filter(({ capability }) => capability === "lead");
   for (const { id } of leads) await expect.poll(() => cancelLinksOf(services, id)).toHaveLength(1);
+  const below = (await services.store.queued(leads.find(({ id }) => id !== parent.id)!.id))!;
   const { stdout, stderr } = await cli("task", "cancel", parent.id);
   expect(stdout).toBe(`canceled ${parent.id}\n`);
   const named = Array.from(stderr.matchAll(/plexus task cancel (\w+)/g), ([, id]) => id!);
   expect(named.toSorted()).toEqual(left.toSorted());
   for (const id of [...named, stranger.id])
     expect((await cli("task", "cancel", id)).stderr).toBe("");
+
+  // The parent's host cancels the children too, and dequeues each only after it has stored its result.
+  await host.drain();
+  await services.js.publish(below.subject, below.data);
+  expect(await mesh.tasks.childrenLeft([parent.id])).toEqual([]);
 });

@@ -13,5 +13,6 @@ export async function childrenLeft({ tasks }: Session, canceled: readonly string
   );
   // A task is queued twice for a moment while it moves to its next attempt.
   const names = new Map(open.map(({ id, agent, capability }) => [id, `${agent}.${capability}`]));
+  for (const id of ended) names.delete(id); // a canceled task leaves the queue only after its result is stored
   return Array.from(names, ([id, name]) => ({ id, name }));
 }
