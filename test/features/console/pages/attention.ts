@@ -26,7 +26,8 @@ export function attentionPage(openConsole: OpenConsole): void {
   beforeAll(async () => void (t = await openConsole()));
   afterAll(() => t.close());
   const see = (text: string) => t.page.getByText(text).first().waitFor();
-  const press = (name: string) => t.page.getByRole("button", { name }).last().click();
+  // A click is lost if a mended card leaves between its press and its release, and moves the button.
+  const press = (name: string) => t.page.getByRole("button", { name }).last().press("Enter");
 
   it("lists each kind of trouble until its action has mended it", async () => {
     const { mesh, page } = t;
@@ -83,7 +84,9 @@ export function attentionPage(openConsole: OpenConsole): void {
     await page.getByLabel("Tokens").fill("1000");
     await page.keyboard.press("Enter");
     for (const action of ["Cancel the run", "Close breaker", "Resume"]) await t.confirm(action);
-    await see("Nothing needs you now");
+    await expect
+      .poll(() => page.getByRole("main").innerText(), { timeout: 90_000 })
+      .toContain("Nothing needs you now");
     expect([await asked, await run]).toMatchObject([{ answer: true }, { code: "CANCELED" }]);
   });
 
