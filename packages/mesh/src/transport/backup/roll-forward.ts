@@ -145,8 +145,8 @@ export class RollForward {
   }
 
   /**
-   * Stores the result of each task that is still queued again. A host acknowledges a task some time after its result, and would
-   * execute it again if that result expired with the rest of an old backup's.
+   * Restarts the age of each result whose task is still queued. A host acknowledges a task some time after it stores the result.
+   * If an old backup's result expired, the next host would execute the task again.
    */
   async #renewResults(queue: Restored, results: Restored): Promise<void> {
     const root = rootOf(queue);
